@@ -104,8 +104,9 @@ async fn a_prune_spares_what_is_newer_than_its_file_unless_it_is_told() {
         file.set_modified(modified).unwrap();
         ask(&group, format!("collection put --prune --file {} {flags}", path.display()).trim_end())
     };
-    let early = SystemTime::now() - Duration::from_secs(60);
-    let late = SystemTime::now() + Duration::from_secs(3_600);
+    let now = folder.path().metadata().unwrap().modified().unwrap();
+    let early = now - Duration::from_secs(60);
+    let late = now + Duration::from_secs(3_600);
     expect(&put(&group, "", &with_segments([1, 2, 3])), 0, "3 created");
     expect(&put(&group, "", &with_segments([4])), 0, "1 created");
     let newer = "segment 4 of collection 7 with 1 rows, which may be newer than the file";

@@ -49,7 +49,9 @@ const takeViews = async (page, suffix) => {
 /** Recovery takes only seconds; the time line holds it still. @param {Page} page */
 const takeKill = async (page) => {
   await go(page, "map");
-  const before = Number((await page.locator(".lost a").first().getAttribute("href"))?.split("at=")[1]);
+  const before = Number(
+    (await page.locator(".lost a").first().getAttribute("href"))?.split("at=")[1],
+  );
   for (
     let step = 1;
     step === 1 || !(await page.locator(".mosaic .unsettled:not(.shard)").count());

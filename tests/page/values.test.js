@@ -3,7 +3,17 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { card, closeTabs, DESKTOP, follow, launch, open, PHONE, ready, shows } from "./harness/browser.js";
+import {
+  card,
+  closeTabs,
+  DESKTOP,
+  follow,
+  launch,
+  open,
+  PHONE,
+  ready,
+  shows,
+} from "./harness/browser.js";
 import { Group } from "./harness/group.js";
 import { eventually } from "./harness/wait.js";
 

@@ -17,7 +17,7 @@ from catch_up import catch_up
 from harness.backups import until_backed_up
 from harness.cgroups import MIB, Confined
 from harness.omission import LeftOut
-from harness.paths import TOOLS, quorate_binary
+from harness.paths import TOOLS
 from harness.processes import Processes
 from harness.remedies import finished
 from harness.standalone import Single
@@ -277,8 +277,9 @@ def test_a_command_in_the_cgroup_of_a_member_names_the_memory_and_kills_nobody(
     single: Single, member: Confined, work: Path
 ) -> None:
     def beside(*words: str | Path) -> subprocess.CompletedProcess[str]:
-        line = member.limits[1].around([quorate_binary(), "--coordinators", single.client(1), *words])
-        return subprocess.run(line, capture_output=True, text=True, check=False, timeout=PATIENCE)
+        line = member.limits[1].around([single.binary, *words])
+        env = single.shell()
+        return subprocess.run(line, capture_output=True, text=True, check=False, env=env)
 
     single.order("backup", "save", str(work / "small"))
     assert beside("backup", "verify", work / "small").returncode == 0
@@ -287,7 +288,7 @@ def test_a_command_in_the_cgroup_of_a_member_names_the_memory_and_kills_nobody(
     ctl(single.endpoints, "del", "k/0000000")
     until_backed_up(lambda: single.ask("status", "-o", "json").stdout, PATIENCE)
     continuous = single.backups / "continuous"
-    for harmless in (["status"], ["keys", "list"], ["backup", "save", str(work / "file")]):
+    for harmless in (["node", "list"], ["keys", "list"], ["backup", "save", str(work / "file")]):
         done = beside(*harmless)
         assert done.returncode == 0, done.stderr
     for large in (

@@ -40,8 +40,8 @@ pub fn is_odd_space(char: char) -> bool {
     matches!(char, '\u{a0}' | '\u{2000}'..='\u{200a}' | '\u{202f}' | '\u{205f}')
 }
 
-/// The name that is meant, if it is not the given one: trimmed, with plain spaces, and with composed
-/// accents (NFC). A name that `is_stored` exactly as given always means itself.
+/// The name that is meant, if it is not the given one: trimmed, with plain spaces, and with
+/// composed accents (NFC). A name that `is_stored` exactly as given always means itself.
 pub fn respelt(given: &str, is_stored: impl FnOnce() -> bool) -> Option<String> {
     let trimmed = trim(given);
     if trimmed.len() == given.len() && given.is_ascii() {

@@ -50,7 +50,7 @@ pub fn enter(give_up: fn(&str)) {
                 ));
             }
             let pause_ms = left.unwrap_or_default() / BYTES_PER_MS;
-            std::thread::sleep(Duration::from_millis(
+            std::thread::park_timeout(Duration::from_millis(
                 pause_ms.clamp(LOOK_EVERY_MS.0, LOOK_EVERY_MS.1),
             ));
         }

@@ -98,16 +98,22 @@ fn of_keys(command: &KeysCommand) -> bool {
     }
 }
 
+const fn of_catalog(change: &CatalogChange) -> bool {
+    match change {
+        CatalogChange::Database { .. }
+        | CatalogChange::Collection(_)
+        | CatalogChange::Metadata { .. }
+        | CatalogChange::Partition { .. } => true,
+        CatalogChange::Segments { put, grow, .. } => !(put.is_empty() && grow.is_empty()),
+        CatalogChange::DropPartition { .. } | CatalogChange::DropCollection { .. } => false,
+    }
+}
+
 fn of_query(command: &QueryCommand) -> bool {
     match command {
-        QueryCommand::PutCatalog { changes } | QueryCommand::ChangeCatalog { changes } => changes.iter().any(|change| match change {
-            CatalogChange::Database { .. }
-            | CatalogChange::Collection(_)
-            | CatalogChange::Metadata { .. }
-            | CatalogChange::Partition { .. } => true,
-            CatalogChange::Segments { put, grow, .. } => !(put.is_empty() && grow.is_empty()),
-            CatalogChange::DropPartition { .. } | CatalogChange::DropCollection { .. } => false,
-        }),
+        QueryCommand::PutCatalog { changes } | QueryCommand::ChangeCatalog { changes } => {
+            changes.iter().any(of_catalog)
+        }
         QueryCommand::EditCollection(edit) => matches!(**edit, CollectionEdit::Create(_)),
         QueryCommand::Publish(_)
         | QueryCommand::ReportStored { .. }

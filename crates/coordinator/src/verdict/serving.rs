@@ -268,8 +268,7 @@ pub(super) fn unwatched(state: &State, history: &History, now: Timestamp, verdic
 }
 
 fn silent(state: &State, verdict: &mut Verdict) {
-    let live = state.nodes().filter(|node| node.status != NodeStatus::Down);
-    for node in live.filter(|node| node.silent_ms > node.ttl_ms / 3) {
+    for node in state.nodes().filter(|node| node.is_silent()) {
         verdict.add(Reason::WorkerSilent, || {
             let worker = worker(node.node, &node.registration);
             let remedy = "look at its process and network; others take over when its session ends";

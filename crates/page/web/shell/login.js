@@ -22,7 +22,9 @@ const submit = (event) => {
 
 /** @param {import("../core/api.js").Refusal} demand */
 export const login = ({ message, takesToken }) =>
-  takesToken && isPrivate() ? form(token() && problem("Token refused: ", message)) : noLogin(message);
+  takesToken && isPrivate()
+    ? form(token() && problem("Token refused: ", message))
+    : noLogin(message);
 
 /** The member does not know this token, and has no quorum to ask. The page keeps trying. */
 export const uncheckedLogin = () =>

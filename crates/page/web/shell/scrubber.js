@@ -133,11 +133,7 @@ export const scrubber = () => {
     h(
       "div.row",
       {},
-      jump(
-        "Previous event",
-        icon("M14 6l-6 6 6 6"),
-        previous && atMark(previous),
-      ),
+      jump("Previous event", icon("M14 6l-6 6 6 6"), previous && atMark(previous)),
       jump("Next event", icon("M10 6l6 6-6 6"), next ? atMark(next) : live),
       jump("Now", "Now", live),
       h(

@@ -88,12 +88,7 @@ const differences = ({ name, added, removed, changed, rows }) => {
         "div.difference",
         { key: what },
         h("p.mono", {}, what),
-        h(
-          "p",
-          {},
-          was && h("del.error", {}, was),
-          now && h("ins.good", {}, now),
-        ),
+        h("p", {}, was && h("del.error", {}, was), now && h("ins.good", {}, now)),
       ),
     ),
     rest(Number(added) + Number(removed) + Number(changed), rows.length),

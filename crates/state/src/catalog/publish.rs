@@ -29,6 +29,8 @@ use crate::{codec, level, limits};
 const FIRST_ID: u64 = 1 << 32;
 const IDS_MAX: u32 = 1_000_000;
 
+type ShardOf = (CollectionId, Shard);
+
 /// Changes of one channel's segments, with the position at which they end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Publication {
@@ -95,11 +97,11 @@ impl State {
         Err(QueryRejection::WrongPosition { channel, start: shown(start), end: shown(end) }.into())
     }
 
-    /// The shard and the id of a publication that is next in its sequence; none: it repeats the last.
+    /// The shard and id of a publication that is next in its sequence; none: it repeats the last.
     fn next_publication(
         &self,
         publication: &Publication,
-    ) -> Result<Option<((CollectionId, Shard), PublicationId)>, Rejection> {
+    ) -> Result<Option<(ShardOf, PublicationId)>, Rejection> {
         let Publication { ref channel, claim, sequence, .. } = *publication;
         self.check_owner(channel, claim)?;
         let unknown =

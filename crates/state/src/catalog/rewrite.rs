@@ -173,7 +173,7 @@ impl Writer<'_> {
         self.query.put_layouts(self.sum, &collection, versions);
     }
 
-    pub(crate) fn segments_rewritten(&mut self, collection: CollectionId, hash: [u8; 16]) {
+    pub(crate) fn rewrote(&mut self, collection: CollectionId, hash: [u8; 16]) {
         let known = self.query.rewrites.get(&collection).into_iter().flat_map(|it| it.iter());
         let newest = core::iter::once(hash).chain(known.copied()).take(REWRITES_KEPT);
         let hashes = Arc::new(Vec::from_iter(newest));

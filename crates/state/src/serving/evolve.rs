@@ -5,8 +5,9 @@ use alloc::sync::Arc;
 
 use crate::digest::Sum;
 use crate::epoch::{Revision, Timestamp};
-use crate::ids::{CollectionId, GroupName, NodeId, ReplicaId, Text};
+use crate::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Text};
 use crate::items::capacity::Capacity;
+use crate::items::reservation::Reservation;
 use crate::limits;
 use crate::loads::replica::{Replica, ReplicaPhase};
 use crate::loads::{FailedLoad, Load, LoadStatus, Target};
@@ -69,9 +70,7 @@ impl Writer<'_> {
             QueryEvent::IdsAllocated { first, count } => self.allocated(*first, *count),
             QueryEvent::ItemsStaged { node, keys } => self.staged(*node, keys),
             QueryEvent::ItemDeadlineExtended { key } => self.extend_deadline(*key),
-            QueryEvent::ItemsReserved { name, reservation } => {
-                self.query.put_reservation(self.sum, name, Arc::clone(reservation));
-            }
+            QueryEvent::ItemsReserved { name, reservation } => self.reserved(name, reservation),
             QueryEvent::ReservationEnded { name } => self.query.take_reservation(self.sum, name),
             QueryEvent::ItemLoadsChanged { loads, .. } => self.item_loads(loads),
             QueryEvent::ItemsSuspected { death, items } => self.suspected(death, items),
@@ -94,11 +93,13 @@ impl Writer<'_> {
                 self.channels_suspected(death, channels, *status);
             }
             QueryEvent::ChannelsRetried { channels } => self.channels_retried(channels),
-            QueryEvent::SegmentsRewritten { collection, hash } => {
-                self.segments_rewritten(*collection, *hash);
-            }
+            QueryEvent::SegmentsRewritten { collection, hash } => self.rewrote(*collection, *hash),
             QueryEvent::LayoutChanged { collection } => self.layout_changed(*collection),
         }
+    }
+
+    fn reserved(&mut self, name: &NodeName, reservation: &Arc<Reservation>) {
+        self.query.put_reservation(self.sum, name, Arc::clone(reservation));
     }
 
     fn catalog_changed(&mut self, changes: &[crate::catalog::CatalogChange]) {

@@ -146,15 +146,7 @@ pub(super) fn count(event: &QueryEvent, seen: &mut Coverage) {
                 Err(note) => seen.hit(Kind::Note, note),
             });
         }
-        QueryEvent::ItemFailed { kind, .. } => {
-            let case = match kind {
-                FailureKind::Late => "ItemFailed: timeout",
-                FailureKind::Other => "ItemFailed: other",
-                FailureKind::Exhausted => "ItemFailed: exhausted",
-                FailureKind::Missing => "ItemFailed: missing",
-            };
-            seen.hit(Kind::Transition, case);
-        }
+        QueryEvent::ItemFailed { kind, .. } => seen.hit(Kind::Transition, failed(*kind)),
         QueryEvent::NextTargetSet { target, .. } => {
             let some = target.is_some();
             let case = if some { "NextTargetSet: some" } else { "NextTargetSet: none" };
@@ -231,5 +223,14 @@ const fn placed(action: ItemAction, cause: Cause) -> Result<&'static str, &'stat
         (ItemAction::Move { .. }, Cause::Follow) => Ok("ItemsPlaced: follow"),
         (ItemAction::Move { .. }, Cause::Balance) => Err("ItemsPlaced: balance"),
         (ItemAction::Move { .. }, _) => Err("ItemsPlaced: other move"),
+    }
+}
+
+const fn failed(kind: FailureKind) -> &'static str {
+    match kind {
+        FailureKind::Late => "ItemFailed: timeout",
+        FailureKind::Other => "ItemFailed: other",
+        FailureKind::Exhausted => "ItemFailed: exhausted",
+        FailureKind::Missing => "ItemFailed: missing",
     }
 }

@@ -101,10 +101,10 @@ const waitingChannel = (channel) => {
   );
 };
 
-/** It begins with its checker and the ID of its collection, if any. @param {string} line */
+/** It begins with its stage, and the ID of its collection if any. @param {string} line */
 const waitingLine = (line) => {
-  const [, id, why = line] = /^\w+: (?:collection (\d+) )?(.*)$/s.exec(line) ?? [];
-  return [id && [collectionLink(id), " "], prose(why)];
+  const [, stage, id, why = line] = /^(\w+: )collection (\d+) (.*)$/s.exec(line) ?? [];
+  return [id && [stage, collectionLink(id), " "], prose(why)];
 };
 
 /** @type {(checker: v1.Checker) => Child} */

@@ -29,8 +29,7 @@ const tone = ({ status, frozen, silent }) => {
 };
 
 /** @type {(node: v1.Node) => Child} */
-export const nodeState = (node) =>
-  badge(tone(node), stateOf(node));
+export const nodeState = (node) => badge(tone(node), stateOf(node));
 
 /** @type {(node: v1.Node) => string} */
 const stateOf = ({ status, frozen, silent }) =>

@@ -415,6 +415,13 @@ fn fmt_of_level_9(event: &QueryEvent, f: &mut fmt::Formatter<'_>) -> fmt::Result
     }
 }
 
+impl fmt::Display for crate::catalog::publish::Publication {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Publish {} number {}: ", self.channel, self.sequence)?;
+        write!(f, "{} put, {} removed", self.put.len(), self.remove.len())
+    }
+}
+
 impl fmt::Display for QueryCommand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -465,10 +472,7 @@ impl fmt::Display for QueryCommand {
             Self::Capacity { node, bytes, cpus } => {
                 write!(f, "Capacity {node} {bytes} bytes {cpus} cpus")
             }
-            Self::Publish(it) => {
-                write!(f, "Publish {} number {}: ", it.channel, it.sequence)?;
-                write!(f, "{} put, {} removed", it.put.len(), it.remove.len())
-            }
+            Self::Publish(publication) => publication.fmt(f),
             Self::AllocateIds { count } => write!(f, "AllocateIds {count}"),
             Self::Restart { node, within_ms } => write!(f, "Restart {node} within {within_ms} ms"),
             Self::Reclaim { name, kept } => write!(f, "Reclaim {name}: {}", Some3(kept)),
