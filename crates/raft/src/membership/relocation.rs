@@ -51,7 +51,10 @@ async fn relocation(
     moved: &Member,
 ) -> Result<Option<(u64, (String, String))>, MembershipError> {
     let member = moved.member;
-    let logged = replica.status.member(member).ok_or(MembershipError::NoSuchMember { member })?;
+    let Some(logged) = replica.status.member(member) else {
+        let members = replica.status.seats().iter().map(|seat| seat.member.member).collect();
+        return Err(MembershipError::NoSuchMember { member, members });
+    };
     let (checked, at_logged) = tokio::join!(
         checks::check_has_data(replica, moved),
         replica.peers.survey(std::slice::from_ref(&logged), PROBE_DEADLINE / 2)
