@@ -25,7 +25,8 @@ class Clock:
             "NO_FAKE_STAT": "1",
         }
 
-    def shift(self, hours: int) -> None:
+    def shift(self, hours: int = 0, seconds: int = 0) -> None:
+        """From the true time. A process notices it within two seconds."""
         draft = self.file.with_suffix(".new")
-        draft.write_text(f"{hours:+}h\n")
+        draft.write_text(f"{hours * 3600 + seconds:+}\n")
         draft.replace(self.file)

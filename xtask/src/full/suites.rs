@@ -69,6 +69,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("backup/printed", Light, "stores test_printed_restores.py"),
     ("backup/settings", Light, "stores test_settings.py"),
     ("backup/users", Light, "stores test_restored_users.py"),
+    ("backup/clocks", Light, "stores test_clocks.py -n 4 --old @677f44a2"),
     ("backup/sources", Light, "stores test_restores.py"),
     ("backup/bucket", Light, "milvus bucket"),
     ("backup/restarts", Light, "milvus restarts"),
