@@ -71,6 +71,9 @@ TESTED = [
     ("level_too_low", "stores/test_old_members.py", "beside_the_last_release"),
     ("milvus_channel_segment_stale", "milvus/lab/moving/played.py", "stale_assignment"),
     ("level_can_rise", MEMBERS, "test_level_can_rise"),
+    ("log_time_off", "stores/test_clocks.py", "test_an_offset_of_the_last_release_is_ended"),
+    ("calls_refused", KEYS, "test_a_limit_that_keeps_hitting_is_raised"),
+    ("key_near_limit", KEYS, "test_a_key_that_grows_gets_room"),
     ("milvus_needs_consent", KEYS, "test_milvus_needs_consent_and_is_new"),
     ("milvus_needs_consent", KEYS, "test_milvus_needs_consent_and_has_an_etcd"),
     ("milvus_began_empty", KEYS, "test_milvus_began_empty"),
@@ -87,7 +90,8 @@ WITHOUT_COMMAND = """
     disk_stalled commit_stalled not_caught_up certificate_ended disk_low milvus_unsupported
     milvus_load_waiting channels_without_node worker_contested worker_silent member_disk_stalled
     name_unresolved link_down link_slow member_lags etcd_data_nearby backup_failing backup_forked
-    milvus_restart_due milvus_handover
+    milvus_restart_due milvus_handover milvus_clock_ahead milvus_value_unreadable
+    milvus_versions_mixed upgrade_unfinished
     backup_late backup_vanished backup_shared memory_low clock_skew worker_restarting
     replica_incomplete replicas_share_zone load_failing hand_over_stalled garbage_unconfirmed
     catalogue_stale milvus_upgrading worker_dead certificate_ends certificate_unusable insecure

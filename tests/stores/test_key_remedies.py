@@ -12,6 +12,7 @@ import pytest
 from advised import BEFORE, PATIENCE, Advised, ctl, read, refusal
 from harness.command_line import Typed
 from harness.etcd_server import Source
+from harness.groups import MEMBERS
 from harness.paths import ETCDCTL
 from harness.processes import Processes
 from harness.remedies import finished, printed
@@ -58,6 +59,49 @@ def lose_segments(group: Advised) -> None:
     ctl(group.endpoints, "put", f"{SEGMENTS}1", "\x28\x09\x30\x04")
     ctl(group.endpoints, "del", "--prefix", SEGMENTS)
     assert "holds this start" in refusal(group, "txn", given=TAKE_ID)
+
+
+@pytest.mark.parametrize(
+    ("says", "call", "given"),
+    [
+        ("a write of large has", ("put", "large"), "x" * 1_700_000),
+        ("200 operations", ("txn",), "\n" + "".join(f"put {n} 1\n" for n in range(200)) + "\n\n"),
+    ],
+    ids=["write", "operations"],
+)
+def test_a_limit_that_keeps_hitting_is_raised(
+    group: Advised, says: str, call: tuple[str, ...], given: str
+) -> None:
+    """Another member is asked than the one that refuses."""
+    group.begin()
+    refusal(group, *call, given=given)
+    assert not group.reports("calls_refused")
+    group.numbers, refused = (2,), 1
+
+    def is_reported() -> bool:
+        nonlocal refused
+        refusal(group, *call, given=given)
+        refused += 1
+        return any(it["reason"] == "calls_refused" for it in group.findings(1) or [])
+
+    wait_for("a finding", PATIENCE, is_reported)
+    group.numbers = MEMBERS
+    counts = [group.metric(it, 'quorate_refused_calls_total{reason="limit"}') for it in MEMBERS]
+    assert sum(counts) == refused
+    group.follow(group.remedy("calls_refused", says), "quorate settings set")
+    group.is_mended("calls_refused")
+    ctl(group.endpoints, *call, given=given)
+
+
+def test_a_key_that_grows_gets_room(group: Advised) -> None:
+    group.begin()
+    for key in ("steady", "steady", "growing"):
+        ctl(group.endpoints, "put", key, given="x" * 1_400_000)
+    assert not group.reports("key_near_limit")
+    ctl(group.endpoints, "put", "growing", given="x" * 1_500_000)
+    group.follow(group.remedy("key_near_limit", "growing has grown"), "quorate settings set")
+    ctl(group.endpoints, "put", "growing", given="x" * 1_700_000)
+    group.is_mended("key_near_limit")
 
 
 @pytest.mark.parametrize(("reason", "mib"), [("quota_low", 13), ("quota_full", 15)])

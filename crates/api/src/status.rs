@@ -153,11 +153,11 @@ pub fn propose(error: &ProposeError) -> Status {
             "the data directory of the leader is nearly full; free space there",
             Vec::new(),
         ),
-        ProposeError::TooLarge { bytes, limit } => bad_field(
+        ProposeError::TooLarge { bytes, limit } => over_limit(bad_field(
             "the request",
             format!("{bytes} bytes"),
             &format!("at most {limit} bytes fit in one log entry"),
-        ),
+        )),
         ProposeError::Stopped => stopping(),
     }
 }
@@ -270,7 +270,13 @@ fn refused(rejection: &Rejection, mut metadata: Vec<(&str, String)>) -> Status {
         }
         _ => {}
     }
-    with_reason(code(rejection), rejection.reason(), rejection.to_string(), metadata)
+    let status = with_reason(code(rejection), rejection.reason(), rejection.to_string(), metadata);
+    if matches!(rejection, Rejection::Limit { .. }) { over_limit(status) } else { status }
+}
+
+/// So that `health` tells of a caller that keeps getting it.
+pub fn over_limit(status: Status) -> Status {
+    coordinator::access::limits_hit::Limit::default().causes(status)
 }
 
 /// A caller that is not the session it says it is.

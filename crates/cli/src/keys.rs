@@ -105,7 +105,12 @@ async fn list(asked: ListKeysRequest, global: &Global, output: &Output) -> Resul
 }
 
 async fn show(key: String, raw: bool, global: &Global, output: &Output) -> Result<(), Failure> {
-    let asked = DescribeKeyRequest { read: global.read(), key: typed(&key).into(), raw, ..Default::default() };
+    let asked = DescribeKeyRequest {
+        read: global.read(),
+        key: typed(&key).into(),
+        raw,
+        ..Default::default()
+    };
     let found = connect(global)?.describe_key(asked).await?;
     if found.versions.is_empty() {
         return Err(Failure::new(Code::NotFound, "there is no such key: see `quorate keys list`"));

@@ -1,6 +1,7 @@
 //! The statuses of etcd, with its exact texts: its clients match on them, to try again or to begin
 //! anew. What has no text there gets one of ours.
 
+use coordinator::access::limits_hit::Limit;
 use coordinator::access::refusal::Refusal;
 use raft::{AskError, ProposeError, ReadError};
 use state::auth::AuthRejection;
@@ -8,6 +9,8 @@ use state::keys::AlarmKind;
 use state::keys::reject::KeysRejection;
 use state::outcome::Rejection;
 use tonic::{Code, Status};
+
+use crate::sizes;
 
 pub(crate) const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
@@ -35,20 +38,23 @@ pub(crate) fn made_room() -> Status {
     Status::unavailable(format!("etcdserver: {}", memory::Reader::ENDED))
 }
 
+/// So that `health` tells of a client that keeps getting it. What fills up has findings of its own.
+fn limit(status: Status) -> Status {
+    Limit::default().causes(status)
+}
+
 pub(crate) fn too_large() -> Status {
-    Status::invalid_argument("etcdserver: request is too large")
+    limit(Status::invalid_argument("etcdserver: request is too large"))
 }
 
 pub(crate) fn message_above(bytes: usize, max: usize) -> Status {
-    Status::resource_exhausted(format!(
-        "grpc: received message larger than max ({bytes} vs. {max})"
-    ))
+    let text = format!("grpc: received message larger than max ({bytes} vs. {max})");
+    sizes::limit("a request", bytes).causes(Status::resource_exhausted(text))
 }
 
 pub(crate) fn answer_too_large(bytes: usize, max: usize) -> Status {
-    Status::resource_exhausted(format!(
-        "grpc: trying to send message larger than max ({bytes} vs. {max})"
-    ))
+    let text = format!("grpc: trying to send message larger than max ({bytes} vs. {max})");
+    limit(Status::resource_exhausted(text))
 }
 
 pub(crate) fn empty_key() -> Status {
@@ -76,7 +82,7 @@ pub(crate) fn invalid_sort() -> Status {
 }
 
 pub(crate) fn too_many_operations() -> Status {
-    Status::invalid_argument("etcdserver: too many operations in txn request")
+    limit(Status::invalid_argument("etcdserver: too many operations in txn request"))
 }
 
 pub(crate) fn lease_not_found() -> Status {
@@ -133,7 +139,9 @@ pub(crate) fn rejected(rejection: &Rejection) -> Status {
         Rejection::Limit { what: "leases", max, .. } => Status::resource_exhausted(format!(
             "the group holds at most {max} such leases: revoke some, or let them expire"
         )),
-        Rejection::Limit { .. } => too_many_requests(),
+        Rejection::Limit { .. } => {
+            Limit { detail: rejection.to_string(), raise: None }.causes(too_many_requests())
+        }
         Rejection::Full { bytes, max, .. } => {
             keys(&KeysRejection::NoSpace { bytes: *bytes, max: *max })
         }
@@ -157,7 +165,9 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
         KeysRejection::LeaseExists { .. } => {
             (Code::FailedPrecondition, "etcdserver: lease already exists")
         }
-        KeysRejection::TtlTooLarge { .. } => (Code::OutOfRange, "etcdserver: too large lease TTL"),
+        KeysRejection::TtlTooLarge { .. } => {
+            return limit(Status::out_of_range("etcdserver: too large lease TTL"));
+        }
         KeysRejection::TooLarge { .. } => return too_large(),
         KeysRejection::Alarm { kind: AlarmKind::Corrupt } => {
             (Code::DataLoss, "etcdserver: corrupt cluster")
@@ -167,9 +177,11 @@ pub(crate) fn keys(rejection: &KeysRejection) -> Status {
         }
         KeysRejection::Held => (Code::PermissionDenied, "etcdserver: permission denied"),
         KeysRejection::Importing => return Status::unavailable(rejection.to_string()),
+        KeysRejection::DeleteTooLarge { .. } => {
+            return limit(Status::failed_precondition(rejection.to_string()));
+        }
         KeysRejection::Import(_)
         | KeysRejection::Undo(_)
-        | KeysRejection::DeleteTooLarge { .. }
         | KeysRejection::Parts
         | KeysRejection::PlaceTaken => {
             return Status::failed_precondition(rejection.to_string());

@@ -1,5 +1,6 @@
 //! Requests of etcd's clients as commands of the key space.
 
+use coordinator::access::limits_hit::Limit;
 use prost::encoding::{DecodeContext, WireType, decode_key, skip_field};
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -121,9 +122,16 @@ pub(crate) fn checked(request: &pb::TxnRequest, state: &State) -> Result<Transac
     checked.map_err(|ours| first_fault(request, max()).err().unwrap_or(ours))
 }
 
+fn too_many(operations: usize) -> Status {
+    let setting = Setting::EtcdTxnMaxOps;
+    let detail = format!("it has {operations} operations, more than {} allows", setting.name());
+    let raise = setting.with_room_for(operations).map(|enough| (setting, enough));
+    Limit { detail, raise }.causes(errors::too_many_operations())
+}
+
 fn first_fault(request: &pb::TxnRequest, max: usize) -> Result<(), Status> {
     let longest = request.compare.len().max(request.success.len()).max(request.failure.len());
-    let left = max.checked_sub(longest).ok_or_else(errors::too_many_operations)?;
+    let left = max.checked_sub(longest).ok_or_else(|| too_many(longest))?;
     let has = |key: &[u8]| if key.is_empty() { Err(errors::empty_key()) } else { Ok(()) };
     request.compare.iter().try_for_each(|compare| has(&compare.key))?;
     steps(request).try_for_each(|step| match &step.request {

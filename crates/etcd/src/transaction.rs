@@ -117,9 +117,7 @@ impl Etcd {
         self.permit(|rights| rights.may_transact(&transaction, &returned)).await?;
         self.guard.admit(self, &transaction).await?;
         let bytes = asked.encoded_len();
-        if bytes > bytes_max {
-            return Err(errors::too_large());
-        }
+        sizes::check_write(&self.core, &transaction, bytes, bytes_max)?;
         let _turn = self.turns.for_write(bytes + compared * COMPARED_BYTES).await;
         let author = author(&transaction);
         match propose(&self.core, &author, transaction, returned).await {

@@ -66,6 +66,8 @@ pub(crate) struct Channels<'a> {
     nodes: BTreeMap<i64, &'a Process<'a>>,
     removed: BTreeSet<&'a [u8]>,
     is_streaming: bool,
+    /// The later of the time of day and Milvus' own.
+    latest_ms: u64,
 }
 
 impl Milvus<'_> {
@@ -134,6 +136,7 @@ impl<'a> Channels<'a> {
             nodes: BTreeMap::new(),
             removed: marks.filter(|it| *it.1.value == *b"removed").map(|it| it.0).collect(),
             is_streaming,
+            latest_ms: milvus.time_of_day().max(milvus.own_time_ms()),
         };
         let role = channels.role();
         for node in roster.iter().filter(|it| it.row.role == role) {
@@ -332,8 +335,8 @@ impl<'a> Channels<'a> {
     pub(crate) fn age_ms(&self, channel: &Channel<'_>) -> Option<u64> {
         let at_ms = milliseconds(read::<Position>(channel.checkpoint?)?.timestamp)?;
         let now_ms = self.milvus.time_of_day();
-        // No clock is a day ahead.
-        (at_ms.saturating_sub(now_ms) < 86_400_000).then(|| now_ms.saturating_sub(at_ms))
+        // A checkpoint has Milvus' time, which cannot be a day beyond what Milvus has reserved.
+        (at_ms.saturating_sub(self.latest_ms) < 86_400_000).then(|| now_ms.saturating_sub(at_ms))
     }
 
     pub(crate) fn condition(&self, name: &[u8], channel: &Channel<'_>) -> Condition {

@@ -1,6 +1,8 @@
 //! A Milvus in numbers, and what is wrong with it: for `health`, `status` and the metrics. Reads
 //! sessions, channels and collections, but not the keys of flushed segments, which are most.
 
+mod oddities;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{MilvusIncident, MilvusOverview, MilvusRole};
@@ -80,6 +82,8 @@ const CHECKPOINT_STALLED: (Reason, &str) = (
     "look for failing flushes in that node's log, and check the object store and the \
         message queue; see `quorate milvus channels`",
 );
+const VALUE_UNREADABLE: (Reason, &str) =
+    (Reason::ValueUnreadable, "check with a flush of your own; see `quorate milvus channels`");
 
 /// Something for the operator of a Milvus to fix.
 #[derive(Debug)]
@@ -117,6 +121,8 @@ impl Milvus<'_> {
         checkup.interrupted_start(self, &roster);
         checkup.losses(&incidents, self.now.0);
         checkup.unheard(&roster);
+        checkup.clock(self);
+        checkup.versions(&roster);
         checkup.vacancies(&roles, self.now.0, is_running);
         checkup.channels(&channels, is_running);
         if is_running {
@@ -340,7 +346,8 @@ impl Checkup {
                 Condition::Orphaned => overview.channels_orphaned += one,
                 Condition::Stuck => overview.channels_stuck += one,
                 Condition::Stalled => overview.channels_stalled += one,
-                Condition::Ok | Condition::Dropped | Condition::Unreadable => continue,
+                Condition::Unreadable => {}
+                Condition::Ok | Condition::Dropped => continue,
             }
             by_owner.entry((condition, channel.owner)).or_default().push((name, channel));
         }
@@ -353,6 +360,8 @@ impl Checkup {
                 (CHANNEL_ORPHANED, format!("channel {name} is assigned to {holder}"))
             } else if condition == Condition::Stuck {
                 (CHANNEL_STUCK, format!("channel {name} {}", channels.trouble(channel)))
+            } else if condition == Condition::Unreadable {
+                (VALUE_UNREADABLE, format!("a value of channel {name} is unreadable"))
             } else if channels.age_ms(channel).is_some() {
                 let text = format!("the checkpoint of {name} is {age} old: stalled on {holder}");
                 (CHECKPOINT_STALLED, text)

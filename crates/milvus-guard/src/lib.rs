@@ -92,6 +92,12 @@ impl<'a> Milvus<'a> {
         Self::among(keys.milvus_roots().chain(deleted), state, now, wanted)
     }
 
+    /// Up to which Milvus has reserved its timestamps; 0 if it has not.
+    fn own_time_ms(&self) -> u64 {
+        let stored = missed::clock(self.keys, self.meta_root());
+        stored.and_then(|it| standstill::clock_ms(&it.value)).unwrap_or(0)
+    }
+
     fn among(
         roots: impl Iterator<Item = &'a [u8]>,
         state: &'a State,

@@ -171,6 +171,28 @@ coordinator::reasons! {
             checkpoint can be normal.",
     }
 
+    ClockAhead "milvus_clock_ahead" Note MayFail {
+        meaning: "The time that Milvus has stored for its timestamps is over five minutes ahead of \
+            the group's clock. One start with a wrong clock is enough, since Milvus never takes \
+            that time back. Flushes can hang until the clock has caught up.",
+        advice: "Correct the clock that is wrong. Do not change the key: rows that are written \
+            afterwards would count as older than earlier ones.",
+    }
+
+    ValueUnreadable "milvus_value_unreadable" Note {
+        meaning: "The assignment or the checkpoint of a channel cannot be decoded, or has a time \
+            that Milvus' own clock has not reached. Quorate cannot tell whether it is flushed.",
+        advice: "Check with a flush of your own. `quorate events --notable` shows whether a client \
+            other than Milvus has changed keys.",
+    }
+
+    VersionsMixed "milvus_versions_mixed" Note {
+        meaning: "The running processes of one Milvus have different versions. That is normal \
+            during an upgrade. If it lasts, a newer process may be waiting for a newer coordinator.",
+        advice: "Finish the upgrade, or take it back. `quorate milvus processes` has the version \
+            of each process.",
+    }
+
     Recovering "milvus_recovering" Note MayFail {
         meaning: "A Milvus process was replaced or came back less than a minute ago. Its keys \
             look right, but searches may still fail or miss rows while it loads.",

@@ -1,6 +1,7 @@
 //! A Milvus is played by writing its keys into a state. Values are encoded by hand, so that a wrong
 //! field number in `values.rs` shows.
 
+mod oddities;
 mod outages;
 
 use prost::encoding::{bytes, uint64};

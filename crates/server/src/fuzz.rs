@@ -66,7 +66,7 @@ impl Receiver {
     /// What a leader says or asks about leases.
     pub fn told(&mut self, bytes: Bytes) -> bool {
         self.memory
-            .answer(bytes, NOW_MS, |_| Default::default(), Default::default)
+            .answer(bytes, NOW_MS, |_| Default::default(), Default::default, &Default::default())
             .is_ok_and(|answer| self.recalled(answer))
     }
 

@@ -41,7 +41,7 @@ pub fn at_most(field: &str, given: usize, max: usize) -> Result<(), Status> {
     if given <= max {
         return Ok(());
     }
-    Err(status::bad_field(field, given, &format!("at most {max} are allowed")))
+    Err(status::over_limit(status::bad_field(field, given, &format!("at most {max} are allowed"))))
 }
 
 /// The name of a resource group.

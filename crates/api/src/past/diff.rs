@@ -142,7 +142,8 @@ fn with_times(key: &[u8], value: &[u8]) -> Option<DecodedValue> {
 }
 
 fn paused(state: &State, pause: &Pause) -> String {
-    let until = pause.until.map(|at| format!(" until {}", time(state.time_of_day(at)))).unwrap_or_default();
+    let until =
+        pause.until.map(|at| format!(" until {}", time(state.time_of_day(at)))).unwrap_or_default();
     format!("paused by {:?} {:?}{until}", pause.owner.as_str(), pause.reason.as_str())
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod attempts;
 pub mod caller;
 pub mod config;
 pub(crate) mod expiry;
+pub mod limits_hit;
 mod logins;
 pub mod password;
 mod quota;
@@ -65,6 +66,7 @@ pub struct Gate {
     pub refused: [AtomicU64; 3],
     /// The last refusal that this member's configuration caused.
     turned_away: Mutex<Option<(Instant, Caller, Refusal)>>,
+    pub limits_hit: limits_hit::LimitsHit,
     /// Calls and messages that a strict member would have refused.
     pub insecure_calls: AtomicU64,
     insecure_warning: LogThrottle,
@@ -105,6 +107,7 @@ impl Gate {
             attempts: Attempts::default(),
             refused: Default::default(),
             turned_away: Mutex::default(),
+            limits_hit: Default::default(),
             insecure_calls: AtomicU64::new(0),
             insecure_warning: LogThrottle::default(),
         }

@@ -9,7 +9,7 @@ use prost::Message;
 use proto::members::from_member::Answer;
 use proto::members::to_member::Call;
 use proto::members::{
-    FromMember, Gap, Heard, HeardLease, Noted, Recalled, Roll, RollCall, ToMember,
+    self, FromMember, Gap, Heard, HeardLease, Noted, Recalled, Roll, RollCall, ToMember,
 };
 use raft::AnswerError;
 use state::epoch::Revision;
@@ -17,6 +17,7 @@ use state::keys::record::{Hearing, LeaseId, LeaseRef};
 
 use super::local_ms;
 use crate::Core;
+use crate::access::limits_hit::LimitsHit;
 
 /// A leader speaks twice a second.
 const IN_TOUCH_MS: u64 = 3_000;
@@ -147,6 +148,7 @@ impl Memory {
         now_ms: u64,
         roll: impl FnOnce(&RollCall) -> Roll,
         gap: impl FnOnce() -> Gap,
+        limits: &LimitsHit,
     ) -> Result<Bytes, AnswerError> {
         let unknown =
             || AnswerError::Refused(String::from("this version does not support the call"));
@@ -156,6 +158,7 @@ impl Memory {
             Call::Recall(recall) => Answer::Recalled(self.recall(recall.term, now_ms)),
             Call::RollCall(asked) => Answer::Roll(roll(&asked)),
             Call::TellGap(_) => Answer::Gap(gap()),
+            Call::TellLimits(_) => Answer::LimitsHit(members::LimitsHit { hits: limits.lasting() }),
         };
         Ok(FromMember { answer: Some(answer) }.encode_to_vec().into())
     }
@@ -166,12 +169,13 @@ pub(crate) fn answerer(core: &Core) -> raft::Answerer {
     let (clock, raft) = (Arc::clone(&core.clock), core.raft.clone());
     let (memory, lease_connections) =
         (Arc::clone(&core.memory), Arc::clone(&core.lease_connections));
-    let contact = Arc::clone(&core.contact);
+    let (contact, gate) = (Arc::clone(&core.contact), Arc::clone(&core.gate));
     Arc::new(move |request: Bytes| {
         // That outlives a restart, unlike what is remembered here.
         memory.lock().hear_of(raft.place().term);
         let roll = |asked: &RollCall| lease_connections.roll(asked, &raft);
-        let answer = memory.lock().answer(request, local_ms(&clock), roll, || contact.tell());
+        let (now_ms, gap) = (local_ms(&clock), || contact.tell());
+        let answer = memory.lock().answer(request, now_ms, roll, gap, &gate.limits_hit);
         Box::pin(std::future::ready(answer))
     })
 }

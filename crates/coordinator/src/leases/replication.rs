@@ -99,9 +99,8 @@ async fn tell(parts: &Parts, leader: &LeaderTerm, member: u64, voters: &[u64]) {
         let to = heard.to;
         let noted = match call(&parts.raft, member, Call::Heard(heard)).await {
             Some(Answer::Noted(noted)) => Noted::try_from(noted).unwrap_or_default(),
-            Some(Answer::Recalled(_) | Answer::Roll(_) | Answer::Gap(_)) | None => {
-                Noted::Unspecified
-            }
+            Some(Answer::Recalled(_) | Answer::Roll(_) | Answer::Gap(_) | Answer::LimitsHit(_))
+            | None => Noted::Unspecified,
         };
         match noted {
             Noted::Done => {

@@ -65,6 +65,9 @@ impl Guard {
         if let Err(status) = call.check_state() {
             return status.into_http();
         }
+        if let Some(status) = response.extensions().get() {
+            call.note_status(status);
+        }
         if !rule.is_stream && is_served(&response) {
             call.observe(uri.path().rsplit('/').next().unwrap_or_default(), arrived);
         }
@@ -157,6 +160,11 @@ impl Admitted {
             bytes if rule.is_stream => account.take_anyway(Purpose::Answers, bytes).with(piece),
             bytes => account.take(Purpose::Answers, bytes)?.with(piece),
         })
+    }
+
+    /// Notes with what the call has failed.
+    pub fn note_status(&self, status: &Status) {
+        self.guard.gate.note_status(&self.pass.caller, status);
     }
 
     /// Notes that the head of the answer is ready.

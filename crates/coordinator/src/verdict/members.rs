@@ -6,16 +6,24 @@ use std::collections::BTreeMap;
 use proto::raft::v1::OldMember;
 use raft::{Member, MemberWitness, PeerStatus, Rejoin};
 use state::State;
-use state::level::SERVED;
+use state::level::{SERVED, TIME_OF_DAY};
 
 use super::findings::Verdict;
 use super::pods::Pod;
 use super::quorum;
 use super::reasons::group::Reason;
+use crate::Core;
+use crate::clock::wall_ms;
 
 /// Entries that a member may be behind. The answers are not of one moment, so under load there is
 /// always some distance.
 const LAG_ENTRIES_MAX: u64 = 1_000;
+
+/// As much as `clock_skew` permits.
+const LOG_TIME_OFF_MS_MAX: u64 = 10_000;
+/// What a group goes without at the level of the last release.
+const LEVEL_LACKS: &str = "times are wrong after a clock was set, a search can miss rows that move \
+    between shards, and a rewrite that races a compaction can double rows";
 
 const DIFFER_REMEDY: &str = "`quorate member witness` shows which member is alone: \
     stop it, set its data directory aside, start it empty and run `quorate member replace N`";
@@ -235,12 +243,39 @@ pub(super) fn level(state: &State, answers: &Answers, verdict: &mut Verdict) {
     }
     if level < SERVED {
         verdict.add(Reason::LevelTooLow, || too_low(level, &answers.probed));
+    } else if let Some((member, known)) = answers.probed.older.first_key_value() {
+        let text = format!("member {member} still runs {}", raft::release_of(*known));
+        let remedy = "finish the upgrade, one member at a time";
+        verdict.add(Reason::UpgradeUnfinished, || (text, remedy));
     } else if let Some(known) = answers.probed.known_level.filter(|it| *it > level) {
-        let text = format!("the group is at level {level}, and all members know level {known}");
+        let text = format!(
+            "the group is at level {level}, and all members know level {known}; until then, \
+             {LEVEL_LACKS}"
+        );
         let remedy = format!(
             "once you will not roll back any more, run `quorate member raise-level {known}`"
         );
         needing_quorum(Reason::LevelCanRise, text, remedy, verdict);
+    }
+}
+
+/// Below the level that keeps the time of day, log time passes for it.
+pub(super) fn log_time(core: &Core, state: &State, verdict: &mut Verdict) {
+    // A follower knows only the time of the last entry.
+    let of_last_entry = wall_ms().checked_signed_diff(state.now().0).map(|it| it.min(0));
+    let offset_ms = core.clock.offset_ms().or(of_last_entry).unwrap_or(0);
+    if state.level() < TIME_OF_DAY && offset_ms.unsigned_abs() > LOG_TIME_OFF_MS_MAX {
+        let how = if offset_ms < 0 { "ahead of" } else { "behind" };
+        let text = format!(
+            "log time is {} s {how} the clock, so a time given to `--at`, `--to` or `--since` \
+             leads to the wrong moment",
+            offset_ms.unsigned_abs() / 1_000
+        );
+        let remedy = format!(
+            "name moments by their revision; once all members run this release, run `quorate \
+             member raise-level {TIME_OF_DAY}`"
+        );
+        needing_quorum(Reason::LogTimeOff, text, remedy, verdict);
     }
 }
 

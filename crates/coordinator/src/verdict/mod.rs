@@ -5,6 +5,7 @@ pub mod check;
 mod commits;
 pub mod findings;
 pub mod invariants;
+mod limits;
 pub mod members;
 pub mod pods;
 mod quorum;
@@ -59,6 +60,8 @@ pub async fn judge(
     this_member(core, &status, &answers.probed, unconfirmed, &mut verdict);
     members::judge(&status.members, answers, &mut verdict);
     members::level(&view.state, answers, &mut verdict);
+    members::log_time(core, &view.state, &mut verdict);
+    limits::judge(core, &view.state, answers, &mut verdict).await;
     security::judge(&core.gate, &view.state, answers, &mut verdict);
     let mut loads_are_ours = true;
     for check in &core.checks {

@@ -64,7 +64,10 @@ pub(super) fn answer(
         }
         match answer {
             Ok(answer) => counted.until_end(wire::response(admitted.metered(answer))),
-            Err(status) => counted.until_end(status.into_http::<Body>()),
+            Err(status) => {
+                admitted.note_status(&status);
+                counted.until_end(status.into_http::<Body>())
+            }
         }
     };
     Some(answering.boxed())

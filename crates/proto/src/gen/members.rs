@@ -204,7 +204,7 @@ pub struct Refused {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ToMember {
-    #[prost(oneof = "to_member::Call", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "to_member::Call", tags = "1, 2, 3, 4, 5")]
     pub call: ::core::option::Option<to_member::Call>,
 }
 /// Nested message and enum types in `ToMember`.
@@ -220,11 +220,14 @@ pub mod to_member {
         /// From level 10 on.
         #[prost(message, tag = "4")]
         TellGap(super::TellGap),
+        /// From level 11 on.
+        #[prost(message, tag = "5")]
+        TellLimits(super::TellLimits),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromMember {
-    #[prost(oneof = "from_member::Answer", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "from_member::Answer", tags = "1, 2, 3, 4, 5")]
     pub answer: ::core::option::Option<from_member::Answer>,
 }
 /// Nested message and enum types in `FromMember`.
@@ -239,6 +242,8 @@ pub mod from_member {
         Roll(super::Roll),
         #[prost(message, tag = "4")]
         Gap(super::Gap),
+        #[prost(message, tag = "5")]
+        LimitsHit(super::LimitsHit),
     }
 }
 /// Builds on what this leader said before, up to `from`; 0: on nothing, all leases are named.
@@ -325,6 +330,27 @@ pub struct Gap {
     /// Log time, if it leads; level 11. Its followers count on from it.
     #[prost(uint64, optional, tag = "3")]
     pub log_time_ms: ::core::option::Option<u64>,
+}
+/// Asks which limits the callers of a member keep running into.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TellLimits {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LimitsHit {
+    #[prost(message, repeated, tag = "1")]
+    pub hits: ::prost::alloc::vec::Vec<LimitHit>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LimitHit {
+    #[prost(string, tag = "1")]
+    pub text: ::prost::alloc::string::String,
+    /// The setting that would lift it, and to what; empty: there is none.
+    #[prost(string, tag = "2")]
+    pub setting: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "3")]
+    pub enough: u64,
+    /// No call has been refused yet.
+    #[prost(bool, tag = "4")]
+    pub is_only_near: bool,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

@@ -103,6 +103,8 @@ pub const REWRITES: u32 = 11;
 pub const DROPPED_LINES: u32 = 11;
 /// From here on log time never steps, and the time of day is recorded apart from it.
 pub const TIME_OF_DAY: u32 = 11;
+/// Members tell each other which limits their callers keep running into.
+pub const LIMITS_HIT: u32 = 11;
 
 /// The highest level this program knows.
 pub const KNOWN: u32 = 11;

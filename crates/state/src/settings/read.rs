@@ -47,8 +47,17 @@ impl Setting {
         }
     }
 
+    /// For a limit: twice this amount, or else its highest value. None if that is still too low.
+    #[must_use]
+    pub fn with_room_for(self, amount: usize) -> Option<u64> {
+        let Kind::Number { max, .. } = self.entry().kind else { return None };
+        let amount = u64::try_from(amount).ok().filter(|it| *it <= max)?;
+        Some(amount.saturating_mul(2).min(max))
+    }
+
     /// The one of this name.
-    pub(super) fn of(name: &str) -> Option<Self> {
+    #[must_use]
+    pub fn of(name: &str) -> Option<Self> {
         BY_NAME.iter().copied().find(|known| known.name() == name)
     }
 }

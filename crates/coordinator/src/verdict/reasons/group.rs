@@ -160,6 +160,20 @@ crate::reasons! {
         advice: "Synchronise the clocks of all members, for example with NTP.",
     }
 
+    LogTimeOff "log_time_off" Warning {
+        meaning: "The group's [log time](design/time.md) differs from the clock by more than 10 s, \
+            because a clock was set. Below level 11 that passes for the time of day, so `--at`, \
+            `--to` and `--since` go to the wrong moment, and ages in `health` are wrong.",
+        advice: "Check the clock, and name moments by their revision. Once all members run this \
+            release, `quorate member raise-level 11` makes the times right.",
+    }
+
+    UpgradeUnfinished "upgrade_unfinished" Note {
+        meaning: "A member runs an older release than the one that you asked. That is normal \
+            during an [upgrade](upgrade.md).",
+        advice: "Finish the upgrade, one member at a time.",
+    }
+
     LogLinesDropped "log_lines_dropped" Warning {
         meaning: "Within the last five minutes, a member has dropped log lines, because its \
             standard error is closed, full, or 1 MiB behind. It goes on serving.",

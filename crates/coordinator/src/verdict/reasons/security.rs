@@ -37,6 +37,22 @@ crate::reasons! {
             group](security.md#enable-tls-on-a-running-group).",
     }
 
+    CallsRefused "calls_refused" Warning {
+        meaning: "A client keeps sending a call that a limit refuses, such as a write above \
+            `etcd_request_max_bytes`. Milvus only logs that and tries again, so a part of it may \
+            stand still. The finding ends a minute after the last refusal. Below level 11, only \
+            the member that the client calls reports it.",
+        advice: "Find out why the client sends so much. If a setting has the limit, the finding \
+            prints the `quorate settings set` that lets the call through.",
+    }
+
+    KeyNearLimit "key_near_limit" Warning {
+        meaning: "Within the last hour, a key has grown beyond four fifths of \
+            `etcd_request_max_bytes`. If it goes on growing, it can no longer be written.",
+        advice: "Find out why it grows. To gain time, run the `quorate settings set` that the \
+            finding prints.",
+    }
+
     CallerTurnedAway "caller_turned_away" Note {
         meaning: "In the last minute, the member that you asked refused a caller that was over \
             one of the `limits` keys, that it had no [memory](etcd-space.md#memory) for, or whose \

@@ -91,7 +91,7 @@ metrics! {
 
     REFUSED_CALLS = Counter "quorate_refused_calls_total" ["reason"]:
         "Calls that were refused: `unauthenticated` for an unknown caller, `denied` for a missing \
-         permission, and `limit` for a caller over its limit.",
+         permission, and `limit` for a caller or a call that is over a limit.",
         "If it keeps rising, `quorate events --audit` shows who was refused, and `quorate health` \
          names a limit that was hit.";
 
