@@ -11,6 +11,7 @@ use prost::Message;
 use proto::v1;
 use proto::v1::import_keys_request::Step as Given;
 use proto::v1::key_space_service_server::KeySpaceService;
+use remedy::command;
 use state::State;
 use state::access::UserRole;
 use state::auth::{Accounts, ROOT};
@@ -258,8 +259,8 @@ impl KeySpaceService for KeySpace {
         {
             let why = format!(
                 "Milvus has lost keys, and would delete the files that they name: bring them back \
-                 as `quorate health` advises, or run `quorate milvus accept-loss {}`",
-                root_flag(keys, root)
+                 as `quorate health` advises, or run {}",
+                command!("quorate milvus accept-loss {}", [root_flag(keys, root)])
             );
             return Err(status::precondition("KEYS_LOST", &why));
         }
@@ -282,7 +283,7 @@ fn writer(keys: &Keys, path: &str) -> Result<Option<Vec<u8>>, Status> {
         [root] => return Ok(Some(root.into())),
         [] => String::from("no Milvus has keys there: see `quorate etcd status`"),
         _ => {
-            let flags = Vec::from_iter(roots.iter().map(|root| root_flag(keys, root)));
+            let flags = Vec::from_iter(roots.iter().map(|root| root_flag(keys, root).line()));
             format!("this group has several Milvus: name one, with {}", flags.join(" or "))
         }
     };
@@ -294,7 +295,8 @@ fn only_one(keys: &Keys, roots: BTreeSet<&[u8]>) -> Result<(), Status> {
     if roots.len() < 2 {
         return Ok(());
     }
-    let flags = Vec::from_iter(roots.iter().take(NAMED_MAX).map(|root| root_flag(keys, root)));
+    let flags =
+        Vec::from_iter(roots.iter().take(NAMED_MAX).map(|root| root_flag(keys, root).line()));
     let why =
         format!("{} Milvus have lost keys: name one, with {}", roots.len(), flags.join(" or "));
     Err(status::precondition("KEYS_LOST", &why))

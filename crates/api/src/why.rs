@@ -210,7 +210,7 @@ impl Asked<'_> {
             summary: format!("{collection} is {status} ({percent} %) and {readable}{decided}"),
             collection_id: collection.0,
             waits: wait.as_ref().map(|wait| wait.what.clone()).unwrap_or_default(),
-            unblocked_by: wait.map(|wait| wait.unblock).unwrap_or_default(),
+            unblocked_by: wait.map(|wait| wait.unblock.to_string()).unwrap_or_default(),
             lines: replicas()
                 .map(ToString::to_string)
                 .chain(self.door_lines(|of, _| of == collection))
@@ -244,7 +244,7 @@ impl Asked<'_> {
             ),
             collection_id: replica.collection.0,
             waits: wait.as_ref().map(|wait| wait.what.clone()).unwrap_or_default(),
-            unblocked_by: wait.map(|wait| wait.unblock).unwrap_or_default(),
+            unblocked_by: wait.map(|wait| wait.unblock.to_string()).unwrap_or_default(),
             lines: nodes.iter().map(on).chain(self.left(|line| line.replica == Some(id))).collect(),
             ..Default::default()
         })

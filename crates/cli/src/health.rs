@@ -71,6 +71,16 @@ struct Finding {
     severity: Grade,
     text: String,
     remedy: String,
+    commands: Vec<RemedyCommand>,
+}
+
+#[derive(Debug, Clone, Serialize)]
+struct RemedyCommand {
+    line: String,
+    words: Vec<String>,
+    place: String,
+    needs_quorum: bool,
+    cost: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -118,6 +128,7 @@ pub(crate) async fn run(
                 severity: Grade::Note,
                 text: described.remarks.join("; "),
                 remedy: consent.map_or(start, |it| &it.remedy).into(),
+                commands: consent.map(|it| it.commands.clone()).unwrap_or_default(),
             });
         } else {
             described.remarks.iter().for_each(|remark| output.note(remark));
@@ -200,6 +211,7 @@ impl Verdict {
             severity: Grade::Unwell,
             text,
             remedy: String::from("leave one group behind these addresses: etcd clients use both"),
+            commands: Vec::new(),
         });
         self
     }
@@ -264,7 +276,17 @@ impl From<proto::Finding> for Finding {
             proto::Severity::Unwell | proto::Severity::Unspecified => Grade::Unwell,
             proto::Severity::Damaged => Grade::Damaged,
         };
-        Self { reason: finding.reason, severity, text: finding.text, remedy: finding.remedy }
+        let command = |proto::RemedyCommand { line, words, place, needs_quorum, cost }| {
+            RemedyCommand { line, words, place, needs_quorum, cost }
+        };
+        let commands = finding.commands.into_iter().map(command).collect();
+        Self {
+            reason: finding.reason,
+            severity,
+            text: finding.text,
+            remedy: finding.remedy,
+            commands,
+        }
     }
 }
 

@@ -11,6 +11,7 @@ mod verify;
 use clap::{Args, Subcommand};
 use client::{Error, Operator, proto};
 use console::{Consistency, Failure, Global, Output, connect};
+use remedy::command;
 use serde_json::Value;
 
 pub(crate) use self::json::overview;
@@ -157,8 +158,10 @@ pub(crate) fn optional<T: Default>(answer: Result<T, Error>, output: &Output) ->
 /// For an empty list of the group's own, which a user of Milvus would read as a loss.
 pub(crate) async fn point_to(list: &str, operator: &Operator, global: &Global, output: &Output) {
     if !output.json() && describe(operator, global).await.is_ok_and(|it| !it.clusters.is_empty()) {
-        output
-            .note(&format!("Quorate manages none itself; for Milvus see `quorate milvus {list}`"));
+        output.note(&format!(
+            "Quorate manages none itself; for Milvus see {}",
+            command!("quorate milvus {}", list)
+        ));
     }
 }
 

@@ -123,14 +123,14 @@ impl<'a> Names<'a> {
             found(self.operator.describe_collection(request).await).map(|it| it?.spec)
         };
         let Some(named) = spec(literal).await? else { return Ok(()) };
-        let (other, as_name) = (named.collection_id, restore::advice::quoted(&format!("/{given}")));
+        let (other, as_name) = (named.collection_id, remedy::quoted(format!("/{given}")));
         let reason = match spec(meant.clone()).await? {
             Some(spec) if spec.collection_id == other => return Ok(()),
             Some(spec) if meant.collection_id != 0 => format!(
                 "{given} is both the id of collection {:?} and a name of collection {other}: write \
                  {} or {as_name}",
                 spec.name,
-                restore::advice::quoted(&format!("{}/{}", spec.database, spec.name))
+                remedy::quoted(format!("{}/{}", spec.database, spec.name))
             ),
             Some(spec) => format!(
                 "{given} is a name of both collection {0} and collection {other}: write id:{0} or \

@@ -117,6 +117,7 @@ fn mind_the_silent(answer: &mut ListFindingsResponse, mut silent: Vec<String>) {
                 finding.remedy
             );
         } else if finding.reason == "member_shut_out" && is_empty {
+            finding.commands.clear();
             finding.remedy = format!(
                 "start what does not answer at {silent}, or fix the network, and ask again: only \
                  a member with data knows what to do"

@@ -1,11 +1,12 @@
 //! `standalone`: `serve` for one machine, and the dry run of its take-over.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use console::{Failure, Output, Progress, pairs, parse};
-use restore::advice::quoted;
+use remedy::{Command, command};
 use restore::destination::volume::{self, Assessment, Setup};
 use restore::source::etcd::Verdict;
 use restore::{Refusal, Request};
@@ -96,10 +97,10 @@ async fn dry_run(setup: &Setup, backup_dir: Option<&Path>, output: &Output) -> R
     let lacks_consent = matches!(start, Err(Refusal::Salvageable(_)));
     let next = (lacks_consent || (start.is_ok() && !found.stale)).then(|| {
         let typed = std::env::args_os().filter(|word| word != "--dry-run");
-        let mut words = Vec::from_iter(typed.map(|it| quoted(&it.to_string_lossy())));
-        words.extend(backup_dir.is_none().then(|| "--backup-dir BACKUPS".into()));
-        words.extend(lacks_consent.then(|| "--salvage".into()));
-        words.join(" ")
+        let typed = Command::typed(typed.map(OsString::into_encoded_bytes));
+        let backups = backup_dir.is_none().then(|| command!("--backup-dir BACKUPS"));
+        let salvage = lacks_consent.then(|| command!("--salvage"));
+        command!("{} {} {}", [typed], [backups], [salvage]).line()
     });
     let refusal = start.as_ref().err().map(Refusal::to_string);
     output.show(&Rehearsed { found, refusal, next }, Rehearsed::text)?;

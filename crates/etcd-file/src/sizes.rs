@@ -1,6 +1,8 @@
 //! Which keys of an etcd are too large to be stored, or to be written again. Every way in asks
 //! here, so that all take the same keys.
 
+use remedy::command;
+
 use crate::wide;
 
 /// What a request has beside its key and value, at most.
@@ -68,10 +70,7 @@ impl Sizes {
     #[must_use]
     pub fn warnings(&self, limit: u64) -> Vec<String> {
         let raise = self.unwritable(limit).zip(self.request_bytes(limit)).map(|(keys, bytes)| {
-            format!(
-                "{keys} cannot be written again while requests are limited to {limit} bytes: run \
-                 `quorate settings set etcd_request_max_bytes={bytes}`"
-            )
+            format!("{keys} cannot be written again while requests are limited to {limit} bytes: run {}", command!("quorate settings set etcd_request_max_bytes={}", bytes))
         });
         let never = self.unwritable(Self::REQUEST_BYTES_MAX).map(|keys| {
             format!(

@@ -2,6 +2,7 @@
 //! the keys and their history within it, so every member refuses the same writes.
 
 use coordinator::Core;
+use remedy::command;
 use state::State;
 use state::command::{Command, Request};
 use state::ids::Text;
@@ -61,7 +62,8 @@ pub fn warn_unless_quota_fits(state: &State, memory_bytes: Option<u64>) {
     warn!(
         "the quota of {quota_mib} MiB does not fit into this member's {memory_mib} MiB of memory, \
          which has room for {room_mib} MiB of keys. The group refuses more than that. Give it \
-         more memory, or run `quorate settings set etcd_quota_bytes={room_mib}MiB`"
+         more memory, or run {}",
+        command!("quorate settings set etcd_quota_bytes={}MiB", room_mib)
     );
 }
 

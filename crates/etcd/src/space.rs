@@ -7,6 +7,7 @@ use crate::reasons::Reason;
 use coordinator::Core;
 use coordinator::verdict::findings::Verdict;
 use coordinator::verdict::pods::Pod;
+use remedy::{Remedy, command, remedy};
 use state::State;
 use state::command::{Command, Request};
 use state::ids::Text;
@@ -97,7 +98,7 @@ fn judge_memory(
     for (member, (memory, needed)) in &probed.too_small {
         let (mib, needed_mib) = (memory >> 20, needed >> 20);
         let text = format!("member {member} cannot rejoin with its {mib} MiB of memory");
-        let remedy = format!("give it at least {needed_mib} MiB, and restart it");
+        let remedy = remedy!("give it at least {needed_mib} MiB, and restart it");
         verdict.add(Reason::MemoryLow, || (text, remedy));
     }
 }
@@ -113,7 +114,8 @@ fn judge_sessions(state: &State, verdict: &mut Verdict) {
         let sessions = state.nodes().count();
         let text = format!("{leases} leases and {sessions} sessions leave no memory for another");
         let more = more_memory(memory, verdict.pod());
-        verdict.add(Reason::SessionsRefused, || (text, format!("end some of them, or {more}")));
+        verdict
+            .add(Reason::SessionsRefused, || (text, remedy!("end some of them, or {more}", more)));
     } else if leases >= LEASES_MAX / 5 * 4 {
         let text = format!("there are {leases} leases; beyond {LEASES_MAX}, long ones are refused");
         verdict.add(Reason::LeasesLow, || (text, REVOKE));
@@ -146,7 +148,7 @@ fn taken(state: &State, memory: Memory, member: Option<u64>) -> String {
     )
 }
 
-fn less_or_more(state: &State, memory: Memory, pod: Option<&Pod>) -> String {
+fn less_or_more(state: &State, memory: Memory, pod: Option<&Pod>) -> Remedy {
     let less = match state.heaviest() {
         Share::Keys | Share::Other => "delete keys".into(),
         Share::Leases => "revoke leases".into(),
@@ -155,27 +157,28 @@ fn less_or_more(state: &State, memory: Memory, pod: Option<&Pod>) -> String {
             format!("remove {most}")
         }
     };
-    format!("{less}, or {}", more_memory(memory, pod))
+    remedy!("{less}, or {more}", more = more_memory(memory, pod))
 }
 
 /// Raises the quota to twice as much, but no further than the members have memory for it.
-fn more_room(state: &State, memory: Option<Memory>, pod: Option<&Pod>) -> String {
+fn more_room(state: &State, memory: Option<Memory>, pod: Option<&Pod>) -> Remedy {
     let bytes = state.key_quota().max(state.keys().bytes());
     let raised = bytes.saturating_mul(2).min(memory.map_or(u64::MAX, |it| it.room(state.level())));
     match memory.filter(|_| raised < bytes + bytes / 2) {
-        Some(memory) => format!("delete keys, or {}", more_memory(memory, pod)),
-        None => format!(
-            "delete keys, or raise the quota{}: `quorate settings set etcd_quota_bytes={raised}`",
-            memory.map_or(" if all members have the memory", |_| "")
+        Some(memory) => remedy!("delete keys, or {more}", more = more_memory(memory, pod)),
+        None => remedy!(
+            "delete keys, or raise the quota{condition}: {set}",
+            condition = Remedy::from(memory.map_or(" if all members have the memory", |_| "")),
+            set = command!("quorate settings set etcd_quota_bytes={}", raised)
         ),
     }
 }
 
-fn more_memory(present: Memory, pod: Option<&Pod>) -> String {
+fn more_memory(present: Memory, pod: Option<&Pod>) -> Remedy {
     let mib = (present.0 >> 20) * 2;
     let values = format!("resources.limits.memory={mib}Mi,resources.requests.memory={mib}Mi");
     match pod.and_then(|pod| pod.helm_upgrade(&values)) {
-        Some(command) => format!("give the members more memory with {command}"),
+        Some(upgrade) => remedy!("give the members more memory with {upgrade}", upgrade),
         None => "give each member more memory, and restart them in turn".into(),
     }
 }

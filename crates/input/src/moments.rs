@@ -20,6 +20,13 @@ pub const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 /// A line of the history with the moments it names as times: `until 1700000000000 ms`.
 #[must_use]
 pub fn moments(line: &str) -> String {
+    // A command in backquotes has to stay as it is.
+    let parts = line.split('`').zip([true, false].into_iter().cycle());
+    let parts = parts.map(|(part, is_text)| if is_text { in_text(part) } else { part.to_owned() });
+    Vec::from_iter(parts).join("`")
+}
+
+fn in_text(line: &str) -> String {
     let mut out = String::with_capacity(line.len());
     for piece in line.split_inclusive(" ms") {
         let moment = piece.strip_suffix(" ms").and_then(|piece| {

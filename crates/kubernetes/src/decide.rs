@@ -2,6 +2,7 @@
 //! `rollout` the step.
 
 use console::roll::{Roll, Standing};
+use remedy::command;
 
 use crate::observe::{Data, Picture, Seat};
 
@@ -147,8 +148,8 @@ fn trouble(seat: &Seat, roll: &Roll) -> Option<String> {
              and then the pod"
         )),
         Some(_) if seat.is_empty() => Some(format!(
-            "pod {pod} has lost its data: if it does not rejoin, run `quorate member replace \
-             {member}` in another pod"
+            "pod {pod} has lost its data: if it does not rejoin, run {} in another pod",
+            command!("quorate member replace {}", member)
         )),
         Some(Standing { trouble: Some(why), .. }) => Some(format!("member {member} {why}")),
         Some(Standing { voter: false, .. }) => Some(format!("member {member} does not vote yet")),
@@ -162,8 +163,8 @@ fn absence(seat: &Seat) -> Option<String> {
     let Some(pod) = &seat.pod else { return Some(format!("pod {name} does not exist")) };
     match (&pod.obstacle, &seat.data) {
         _ if pod.is_terminating => Some(format!(
-            "pod {name} is terminating (if its node is off for good, run `kubectl delete pod \
-             {name} --force`)"
+            "pod {name} is terminating (if its node is off for good, run {})",
+            command!("kubectl delete pod {} --force", name)
         )),
         (Some(why), _) => Some(format!("pod {name} does not run: {why}")),
         (None, Data::Unknown(why)) => Some(format!("pod {name} does not answer: {why}")),

@@ -3,6 +3,7 @@
 
 use console::parse::bytes;
 use console::{Code, Failure};
+use remedy::command;
 use serde_json::json;
 
 use crate::api::{Kind, is_deleted, text};
@@ -45,9 +46,9 @@ async fn enlarge(release: &Release<'_>, size: &str, is_hook: bool) -> Result<boo
     }
     if !is_hook {
         let reason = format!(
-            "Kubernetes cannot change the size in StatefulSet {name}. Run `kubectl -n {} delete \
-             statefulset {name} --cascade=orphan`, which keeps its pods, and apply the chart again",
-            api.namespace
+            "Kubernetes cannot change the size in StatefulSet {name}. Run {}, which keeps its \
+             pods, and apply the chart again",
+            command!("kubectl -n {} delete statefulset {} --cascade=orphan", api.namespace, name)
         );
         return Err(Failure::new(Code::Conflict, reason));
     }

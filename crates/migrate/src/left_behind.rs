@@ -10,6 +10,7 @@ use proto::etcdserverpb::kv_client::KvClient;
 use proto::etcdserverpb::request_op::Request;
 use proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use proto::mvccpb::KeyValue;
+use remedy::command;
 use serde::Serialize;
 use state::keys::milvus::{CONFIG, FORMER, OFF, SETTING, is_cleanup_switch, root_path};
 
@@ -68,8 +69,8 @@ impl Guard {
             return Ok(());
         }
         let put = |root: &Vec<u8>| {
-            let key = shown(&[root_path(root), CONFIG, SETTING].concat());
-            format!("`etcdctl put {} false`", restore::advice::quoted(&key))
+            let key = [root_path(root), CONFIG, SETTING].concat();
+            command!("etcdctl put {} false", [remedy::Bytes(&key)]).to_string()
         };
         let reason = format!(
             "the group serves, but a Milvus that is started on the old etcd would delete its newer \

@@ -8,6 +8,7 @@ use milvus_guard::names;
 use milvus_guard::session::Session;
 use milvus_guard::woodpecker;
 use proto::etcdserverpb::RangeRequest;
+use remedy::command;
 use restore::source::etcd::Verdict;
 use serde::Serialize;
 use state::keys::milvus::root_path;
@@ -153,8 +154,8 @@ impl Report {
         if source.quota_bytes > group.quota_bytes {
             let text = format!(
                 "warning: etcd's quota is higher than the group's. If all members have the memory, \
-                 run `quorate settings set etcd_quota_bytes={}`",
-                source.quota_bytes
+                 run {}",
+                command!("quorate settings set etcd_quota_bytes={}", source.quota_bytes)
             );
             report.note(text, output);
         }

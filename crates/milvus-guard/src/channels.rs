@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{MilvusChannel, MilvusChannelStep};
+use remedy::{Remedy, remedy};
 use state::keys::milvus::diary::Topic;
 
 pub(crate) use self::hand_overs::HandOver;
@@ -299,19 +300,21 @@ impl<'a> Channels<'a> {
     }
 
     /// What mends one that is stuck, if its cause is known.
-    pub(crate) fn remedy(&self, channel: &Channel<'_>) -> Option<String> {
+    pub(crate) fn remedy(&self, channel: &Channel<'_>) -> Option<Remedy> {
         match channel.stuck? {
-            Stuck::Unopened { reserved: 1.., .. } => Some(format!(
+            Stuck::Unopened { reserved: 1.., .. } => Some(remedy!(
                 "wait while that number falls, which can take minutes on a busy machine. If it \
-                 stays, and Milvus logs \"invalid footer record\", stop Milvus, {}, and start \
-                 Milvus",
-                advice::reserve(self.milvus.keys, Some(self.milvus.meta_root()), None)
+                 stays, and Milvus logs \"invalid footer record\", stop Milvus, {reserve}, and \
+                 start Milvus",
+                reserve = advice::reserve(self.milvus.keys, Some(self.milvus.meta_root()), None)
             )),
-            Stuck::Removed { .. } => Some(format!(
-                "if collection {} was dropped after the moment that you went back to, drop it \
-                 again in Milvus: it is empty, and refuses inserts",
-                self.catalogue.row(channel.collection?).name
-            )),
+            Stuck::Removed { .. } => {
+                let name = self.catalogue.row(channel.collection?).name;
+                Some(remedy!(
+                    "if collection {name} was dropped after the moment that you went back to, drop \
+                     it again in Milvus: it is empty, and refuses inserts"
+                ))
+            }
             Stuck::Unopened { .. } | Stuck::Flapping { .. } => None,
         }
     }

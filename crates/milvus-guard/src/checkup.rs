@@ -6,6 +6,7 @@ mod oddities;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{MilvusIncident, MilvusOverview, MilvusRole};
+use remedy::{Bytes, Remedy, command, remedy};
 use state::settings::Setting;
 
 use crate::channels::{Channels, Condition};
@@ -14,7 +15,7 @@ use crate::processes::{Process, UNREGISTERED};
 use crate::reasons::Reason;
 use crate::roles::{self, Roles};
 use crate::rule::{Cause, Evidence, Ruling};
-use crate::words::{counted, listed, shell_word, shown, span};
+use crate::words::{counted, listed, shown, span};
 use crate::{Milvus, advice, names, reserve};
 
 /// A broadcast takes a round trip to each of its channels.
@@ -31,8 +32,6 @@ const PROCESS_UNREGISTERED: (Reason, &str) = (
     "stop every process of this Milvus before you start any: the others do not see \
         these, and would take over their work. `quorate milvus processes` lists them",
 );
-const SEGMENT_STALE: (Reason, &str) =
-    (Reason::ChannelSegmentStale, "stop Milvus, delete that key, and start Milvus again");
 const PROCESS_DOWN: (Reason, &str) = (
     Reason::ProcessDown,
     "unless you stopped it, read its log and restart it; see \
@@ -93,7 +92,7 @@ pub struct Problem {
     pub root: String,
     pub text: String,
     /// The next step.
-    pub remedy: String,
+    pub remedy: Remedy,
     /// The last sign of life of a process that is down, if it is safe to restart it.
     pub silent_from_ms: Option<u64>,
 }
@@ -169,11 +168,16 @@ impl Milvus<'_> {
 }
 
 impl Checkup {
-    fn add(&mut self, concern: (Reason, &str), text: &str) {
+    fn add(&mut self, concern: (Reason, &'static str), text: &str) {
         self.add_with(concern, text, None);
     }
 
-    fn add_with(&mut self, (reason, usual): (Reason, &str), text: &str, remedy: Option<String>) {
+    fn add_with(
+        &mut self,
+        (reason, usual): (Reason, &'static str),
+        text: &str,
+        remedy: Option<Remedy>,
+    ) {
         let text = format!("Milvus {}: {text}", self.overview.root);
         let remedy = remedy.unwrap_or_else(|| usual.into());
         let root = self.overview.root.clone();
@@ -228,11 +232,11 @@ impl Checkup {
                  local disk it can now crash at every start, with \"invalid footer record\"",
                 counted(left, "segment")
             );
-            let remedy = format!(
-                "stop Milvus, {}, and start Milvus",
-                advice::reserve(keys, Some(root), None)
+            let remedy = remedy!(
+                "stop Milvus, {reserve}, and start Milvus",
+                reserve = advice::reserve(keys, Some(root), None)
             );
-            self.add((Reason::StartInterrupted, &remedy), &text);
+            self.add_with((Reason::StartInterrupted, ""), &text, Some(remedy));
         }
     }
 
@@ -244,9 +248,9 @@ impl Checkup {
                  restarted, it acknowledges rows for that segment and discards them",
                 shown(key)
             );
-            let remedy = shell_word(key)
-                .map(|key| format!("stop Milvus, run `etcdctl del {key}`, and start Milvus again"));
-            self.add_with(SEGMENT_STALE, &text, remedy);
+            let delete = command!("etcdctl del {}", [Bytes(key)]);
+            let remedy = remedy!("stop Milvus, run {delete}, and start Milvus again", delete);
+            self.add_with((Reason::ChannelSegmentStale, ""), &text, Some(remedy));
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use remedy::{Bytes, Remedy, command, remedy};
 use state::State;
 use state::epoch::Revision;
 use state::keys::Keys;
@@ -15,7 +16,7 @@ use crate::advice::{Restore, root_flag};
 use crate::reserve;
 use crate::streaming::has_streaming_node;
 use crate::values::split_last;
-use crate::words::{counted, listed, shell_word, shown};
+use crate::words::{counted, listed, shown};
 use crate::{missed, names, undo, woodpecker};
 use state::keys::milvus::parts::{Kind, Part};
 
@@ -28,7 +29,7 @@ const EARLIER: &str = "Go further back if `quorate events --notable` shows an ea
 #[derive(Debug)]
 pub struct Finding {
     pub text: String,
-    pub remedy: String,
+    pub remedy: Remedy,
 }
 
 /// The recorded keys of one Milvus.
@@ -75,11 +76,15 @@ pub(crate) fn holds(keys: &Keys, root: &[u8]) -> bool {
 pub fn find(state: &State, prefix: &[u8], restore: &Restore) -> Vec<Finding> {
     let finding = |(root, lost): (&[u8], Lost<'_>)| {
         let (mend, flag) = (lost.remedy(state, root, restore), root_flag(state.keys(), root));
-        let accept = format!("run `quorate milvus accept-loss {flag}`");
+        let accept = command!("quorate milvus accept-loss {}", [flag]);
         let remedy = match holds(state.keys(), root) {
-            true => format!("{mend}; if the delete was meant, {accept}"),
+            true => remedy!("{mend}; if the delete was meant, run {accept}", mend, accept),
             false => {
-                format!("if Milvus has backfilled these collections, {accept}; otherwise {mend}")
+                remedy!(
+                    "if Milvus has backfilled these collections, run {accept}; otherwise {mend}",
+                    accept,
+                    mend
+                )
             }
         };
         Finding { text: lost.text(root), remedy }
@@ -167,35 +172,25 @@ impl Lost<'_> {
         format!("Milvus {}: {what}", shown(root))
     }
 
-    fn remedy(&self, state: &State, root: &[u8], restore: &Restore) -> String {
+    fn remedy(&self, state: &State, root: &[u8], restore: &Restore) -> Remedy {
         let before = Revision(self.revision.0.saturating_sub(1));
-        let restore = || self.restore(before, restore);
+        let restore = self.restore(before, restore);
         if self.log_keys > 0 {
-            return format!("{}. An undo does not bring back Woodpecker's keys", restore());
+            return remedy!("{restore}. An undo does not bring back Woodpecker's keys", restore);
         }
-        match (has_streaming_node(state.keys(), root), undo::of_whole_root(state, root, before)) {
-            (Some(false), _) => self.undo(root, before),
-            _ if self.is_log_truncated(state.keys(), root) => format!(
-                "{}. Do not undo the delete: Milvus may have truncated its log since, and \
+        match has_streaming_node(state.keys(), root) {
+            Some(false) => self.undo(root, before),
+            _ if self.is_log_truncated(state.keys(), root) => remedy!(
+                "{restore}. Do not undo the delete: Milvus may have truncated its log since, and \
                  Woodpecker would skip rows that it has to replay",
-                restore()
+                restore
             ),
-            (_, Some(undo)) => format!(
-                "stop every process of Milvus now, and once their sessions have ended, run `{undo} \
-                 --yes`. Without --yes it only shows what changes, and which later collections \
-                 and users vanish. Then start Milvus, which replays later rows from its log. \
-                 {EARLIER}"
-            ),
-            (Some(true), None) => format!(
-                "{}. Do not undo the delete: this Milvus has a streaming node, which would lose \
-                 later rows",
-                restore()
-            ),
-            (None, None) => format!(
-                "{}. From Milvus 2.6 on an undo would lose later rows, but with an older one you \
-                 can instead {}",
-                restore(),
-                self.undo(root, before)
+            Some(true) | None => remedy!(
+                "stop every process of Milvus now, and once their sessions have ended, run {undo}. \
+                 Without --yes it only shows what changes, and which later collections and users \
+                 vanish. Then start Milvus, which replays later rows from its log. {earlier}",
+                undo = command!("{} --yes", [undo::of_whole_root(state, root, before)]),
+                earlier = Remedy::from(EARLIER)
             ),
         }
     }
@@ -220,25 +215,32 @@ impl Lost<'_> {
     }
 
     /// Of only what was deleted, under a Milvus that may go on running.
-    fn undo(&self, root: &[u8], before: Revision) -> String {
-        let scope = match shell_word(root).filter(|_| self.has_later && !self.has_catalogue) {
-            Some(root) => format!("--prefix={root}/{} --to {before}", names::DATA_COORDINATOR),
-            None => self.revision.to_string(),
+    fn undo(&self, root: &[u8], before: Revision) -> Remedy {
+        let scope = match self.has_later && !self.has_catalogue {
+            true => {
+                command!("--prefix={}/{} --to {}", [Bytes(root)], names::DATA_COORDINATOR, before)
+            }
+            false => command!("{}", self.revision),
         };
         let then =
             if self.has_later { ", then see whether `quorate health` names another" } else { "" };
-        format!("run `quorate undo {scope} --yes` (a dry run without --yes){then}")
+        remedy!(
+            "run {undo} (a dry run without --yes){then}",
+            undo = command!("quorate undo {} --yes", [scope]),
+            then = Remedy::from(then)
+        )
     }
 
-    fn restore(&self, before: Revision, restore: &Restore) -> String {
+    fn restore(&self, before: Revision, restore: &Restore) -> Remedy {
         // With one name for every incident, a later restore could take the file of an earlier one.
-        let file = format!("before-{}.snap", self.revision);
-        format!(
+        let file = command!("before-{}.snap", self.revision);
+        remedy!(
             "stop Milvus, and while the group still runs, save the state from just before the \
-             delete with `quorate backup save {file} --at {before}`. Then {}. If the save fails, \
-             restore the continuous backup with `--at {before}`. {EARLIER}; docs/undo.md has the \
-             steps",
-            restore.of(&file)
+             delete with {save}. Then {restore}. If the save fails, restore the continuous backup \
+             with `--at {before}`. {earlier}; docs/undo.md has the steps",
+            save = command!("quorate backup save {} --at {}", [&file], before),
+            restore = restore.of(&file),
+            earlier = Remedy::from(EARLIER)
         )
     }
 }

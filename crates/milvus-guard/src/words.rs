@@ -20,13 +20,6 @@ pub fn shown(bytes: &[u8]) -> String {
     if rest.is_empty() { text } else { text + "..." }
 }
 
-/// The bytes, if a shell takes them as one word. A client chose them, and remedies are pasted.
-pub(crate) fn shell_word(bytes: &[u8]) -> Option<&str> {
-    let is_plain = |char: char| char.is_alphanumeric() || "/-_.".contains(char);
-    let word = str::from_utf8(bytes).ok().filter(|it| it.len() <= SHOWN_BYTES_MAX)?;
-    (word.chars().all(is_plain) && !word.starts_with('-')).then_some(word)
-}
-
 /// The first `most`, and how many more there are.
 pub(crate) fn listed(mut names: impl Iterator<Item = String>, most: usize) -> String {
     let first = Vec::from_iter(names.by_ref().take(most)).join(", ");

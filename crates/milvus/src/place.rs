@@ -7,6 +7,7 @@ use std::fmt;
 use milvus_guard::names;
 use milvus_guard::records::Records;
 use milvus_guard::session::of_query_coordinator;
+use remedy::{Remedy, remedy};
 use state::State;
 use state::keys::command::{Compare, KeyRange, Operand, Part, Relation, Transaction};
 
@@ -71,23 +72,24 @@ impl Unsupported {
 
     /// What the operator has to do; none: Milvus' own coordinator has taken over everything.
     #[must_use]
-    pub fn remedy(&self) -> Option<String> {
+    pub fn remedy(&self) -> Option<Remedy> {
         if !self.given_up {
-            return Some(String::from(
+            return Some(Remedy::from(
                 "finish the upgrade: Quorate gives up the place once no query node of 2.3 is left",
             ));
         }
-        let start = (!self.taken).then(|| String::from("start Milvus' own query coordinator"));
+        let start = (!self.taken).then(|| Remedy::from("start Milvus' own query coordinator"));
         let load = (!self.unloaded.is_empty()).then(|| {
             let (named, more) = self.unloaded.split_at(self.unloaded.len().min(NAMED_MAX));
             let more = match more.len() {
-                0 => String::new(),
-                more => format!(" and {more} more (`quorate collection list` has all)"),
+                0 => Remedy::default(),
+                more => remedy!(" and {more} more (`quorate collection list` has all)"),
             };
-            format!("load these collections again: {}{more}", named.join(", "))
+            let named = named.join(", ");
+            remedy!("load these collections again: {named}{more}", more)
         });
-        let steps: Vec<String> = start.into_iter().chain(load).collect();
-        (!steps.is_empty()).then(|| steps.join(", and "))
+        let steps = Vec::from_iter(start.into_iter().chain(load));
+        (!steps.is_empty()).then(|| Remedy::join(steps, ", and "))
     }
 }
 

@@ -2,6 +2,7 @@
 //! each setting has one source; `health` names those in the key space that would have an effect.
 
 use proto::milvus::common::KeyValuePair;
+use remedy::{Remedy, command, remedy};
 use state::State;
 
 /// Milvus' key below `queryCoord`, and our setting.
@@ -45,7 +46,7 @@ pub(crate) fn configurations(state: &State, pattern: &str) -> Vec<KeyValuePair> 
 }
 
 /// A text and a remedy for each key that asks for something that is not in force.
-pub(crate) fn ignored(state: &State, root: &str) -> Vec<(String, String)> {
+pub(crate) fn ignored(state: &State, root: &str) -> Vec<(String, Remedy)> {
     let prefix = milvus_guard::names::settings(root.as_bytes());
     let judge = |key: &[u8], value: &[u8]| {
         // Milvus ignores these characters, and case.
@@ -61,9 +62,12 @@ pub(crate) fn ignored(state: &State, root: &str) -> Vec<(String, String)> {
             Some(it) if is_same(&it.theirs, &value) => None,
             Some(InForce { setting, ours, .. }) => Some((
                 format!("{text}: its own setting {setting} is {ours}"),
-                format!("run `quorate settings set {setting}=VALUE`, or delete the key"),
+                remedy!(
+                    "run {set}, or delete the key",
+                    set = command!("quorate settings set {}=VALUE", setting)
+                ),
             )),
-            None => Some((text, String::from("delete the key; no setting here takes its place"))),
+            None => Some((text, Remedy::from("delete the key; no setting here takes its place"))),
         }
     };
     state.keys().with_prefix(&prefix).filter_map(|(key, entry)| judge(key, &entry.value)).collect()

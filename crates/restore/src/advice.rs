@@ -8,8 +8,8 @@ use backup::Location;
 use client::proto::MemberAddress;
 use console::{Code, Failure};
 use coordinator::verdict::pods::Pod;
-pub use coordinator::verdict::quoted;
 use proto::v1::FindBackupsResponse;
+use remedy::{Command, Remedy, command, remedy};
 
 use crate::Backup;
 use crate::destination::founders::{self, Answers};
@@ -21,13 +21,13 @@ const OVERRIDE: &str = "`quorate member bootstrap MEMBERS --ignore-backup` begin
 
 /// The newest backup of each group that may be the one, and the command that restores it.
 #[derive(Debug, Default)]
-pub(crate) struct Choices(Vec<(Known, String)>);
+pub(crate) struct Choices(Vec<(Known, Command)>);
 
 impl Choices {
     /// `target` has the flags that name where it goes. `is_shared`: there are other groups' backups
     /// beside these. The groups of `own` come first: those backups are in a place that no stranger
     /// writes to. Reads the files that it chooses to their end, and so blocks.
-    pub(crate) fn among(known: &[Known], own: &[Known], is_shared: bool, target: &str) -> Self {
+    pub(crate) fn among(known: &[Known], own: &[Known], is_shared: bool, target: &Command) -> Self {
         let families = families(known);
         let mut chosen = Vec::from_iter(families.into_iter().flat_map(heads));
         // Old volumes and trials have the newest writes, and people run the first command.
@@ -47,7 +47,7 @@ impl Choices {
         if self.0.is_empty() {
             return format!("a damaged backup in {location}");
         }
-        let one = |(known, _): &(Known, String)| {
+        let one = |(known, _): &(Known, Command)| {
             let (group, end) = (&known.position.group, time(known));
             format!("a backup of group {group} that ends at {end}, in {}", known.source)
         };
@@ -55,39 +55,43 @@ impl Choices {
     }
 
     /// In words that follow "run".
-    pub(crate) fn commands(&self, target: &str) -> String {
-        let for_group = |(known, command): &(Known, String)| {
+    pub(crate) fn commands(&self, target: &Command) -> Remedy {
+        let for_group = |(known, command): &(Known, Command)| {
             let which = if known.doubt().is_empty() { "" } else { ", whose backup " };
             let (group, end, doubt) = (&known.position.group, time(known), known.doubt());
-            format!("`{command}` for group {group} (up to {end}){which}{doubt}")
+            remedy!("{command} for group {group} (up to {end}){which}{doubt}", command)
         };
         match self.0.as_slice() {
-            [] => format!(
-                "`quorate backup restore SOURCE {target}` with another backup, since none of these \
-                 can be read as it is"
+            [] => remedy!(
+                "{restore} with another backup, since none of these can be read as it is",
+                restore = command!("quorate backup restore SOURCE {}", [target])
             ),
             [(Known { before_loss: Some(_), .. }, command)] => {
-                format!("`{command}`, which goes back before a delete of keys that Milvus needs")
+                remedy!(
+                    "{command}, which goes back before a delete of keys that Milvus needs",
+                    command
+                )
             }
-            [(_, command)] => format!("`{command}`"),
-            several => Vec::from_iter(several.iter().map(for_group)).join(", or "),
+            [(_, command)] => command.clone().into(),
+            several => Remedy::join(several.iter().map(for_group), ", or "),
         }
     }
 }
 
-/// What a member without a group says of its `backup.to`. Blocks.
+/// What a member without a group says of its `backup.to`, and the remedy in that. Blocks.
 #[must_use]
-pub fn for_empty_member(listing: &Listing) -> FindBackupsResponse {
-    const TARGET: &str = "--same-members";
+pub fn for_empty_member(listing: &Listing) -> (FindBackupsResponse, Remedy) {
+    let target = &command!("--same-members");
     let (location, known) = (listing.location.to_string(), listing.known());
     let (finding, remedy) = match &listing.error {
         _ if !listing.is_empty() => {
-            let choices = Choices::among(&known, &[], false, TARGET);
-            let remedy = format!(
+            let choices = Choices::among(&known, &[], false, target);
+            let remedy = remedy!(
                 "if no member of that group has its data any more, stop Milvus, start all members, \
-                 and run {}. If the group still runs, `quorate member add N=PEER,CLIENT` takes \
-                 this member into it. {OVERRIDE}, on which a Milvus would delete its files",
-                choices.commands(TARGET)
+                 and run {restore}. If the group still runs, `quorate member add N=PEER,CLIENT` \
+                 takes this member into it. {otherwise}, on which a Milvus would delete its files",
+                restore = choices.commands(target),
+                otherwise = Remedy::from(OVERRIDE)
             );
             (format!("there is {}", choices.found(&listing.location)), remedy)
         }
@@ -95,12 +99,13 @@ pub fn for_empty_member(listing: &Listing) -> FindBackupsResponse {
         None => Default::default(),
     };
     let (backups, error) = (known.iter().map(Into::into).collect(), listing.error.clone());
-    FindBackupsResponse { location, backups, error: error.unwrap_or_default(), finding, remedy }
+    let error = error.unwrap_or_default();
+    (FindBackupsResponse { location, backups, error, finding, remedy: remedy.to_string() }, remedy)
 }
 
 /// The same while the place has not answered.
 #[must_use]
-pub fn for_silent_place(location: &Location) -> FindBackupsResponse {
+pub fn for_silent_place(location: &Location) -> (FindBackupsResponse, Remedy) {
     for_empty_member(&Listing::unanswered(location, "it has not answered yet"))
 }
 
@@ -130,7 +135,7 @@ pub async fn check_files(
     let listing = Listing::of(&Location::Directory(dir.to_owned())).await;
     let (mut known, dir) = (listing.known(), dir.display());
     known.retain(|it| !is_blank(it));
-    let target = Vec::from_iter(members.iter().map(founders::words)).join(" ");
+    let target = Command::from_iter(members.iter().map(founders::words));
     let choices = Choices::among(&known, &[], false, &target);
     let pod = members.first().and_then(|it| Pod::at(&it.peer_address, it.member, release));
     let why = match (&listing.error, known.is_empty()) {
@@ -140,7 +145,7 @@ pub async fn check_files(
             "there is {}: {}. To do without it, move it away",
             choices.found(&listing.location),
             pod.map_or_else(
-                || format!("stop Milvus and run {}", choices.commands(&target)),
+                || remedy!("stop Milvus and run {restore}", restore = choices.commands(&target)),
                 |pod| pod.restore()
             )
         ),
@@ -149,11 +154,12 @@ pub async fn check_files(
     Err(Failure::new(Code::Conflict, reason))
 }
 
-fn unreadable(location: &str, error: &str) -> (String, String) {
+fn unreadable(location: &str, error: &str) -> (String, Remedy) {
     let finding = format!("it is not known whether {location} holds a backup ({error})");
-    let remedy = format!(
+    let remedy = remedy!(
         "make `backup.to` readable, and ask again. If you are sure that there never was data, \
-         {OVERRIDE}"
+         {otherwise}",
+        otherwise = Remedy::from(OVERRIDE)
     );
     (finding, remedy)
 }
@@ -190,15 +196,26 @@ fn newest_sound(mut family: Vec<&Known>) -> Option<&Known> {
     with_loss
 }
 
-fn command(known: &Known, is_shared: bool, target: &str) -> String {
-    let source = quoted(&known.source);
-    let at = known.before_loss.map(|revision| format!(" --at {revision}")).unwrap_or_default();
+fn command(known: &Known, is_shared: bool, target: &Command) -> Command {
+    let source = &known.source;
+    let at = known.before_loss.map(|revision| command!("--at {}", revision));
     match (&known.timeline, known.unpacker) {
         (Some(timeline), _) if is_shared => {
-            format!("quorate backup restore {source} --timeline {timeline}{at} {target}")
+            command!(
+                "quorate backup restore {} --timeline {} {} {}",
+                source,
+                timeline,
+                [at],
+                [target]
+            )
         }
-        (_, Some(unpack)) => format!("{unpack} {source} | quorate backup restore - {target}"),
-        (_, None) => format!("quorate backup restore {source}{at} {target}"),
+        (_, Some(unpack)) => {
+            // With its folder, no name can pass for a flag.
+            let file = if source.starts_with('-') { "./" } else { "" };
+            let unpack = Command::constant(unpack);
+            command!("{} {}{} | quorate backup restore - {}", [unpack], file, source, [target])
+        }
+        (_, None) => command!("quorate backup restore {} {} {}", source, [at], [target]),
     }
 }
 

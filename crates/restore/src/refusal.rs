@@ -5,6 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use console::{Code, Failure};
+use remedy::{Command, command};
 
 use crate::destination::volume::Nearby;
 
@@ -50,11 +51,11 @@ pub enum Refusal {
     )]
     EtcdInTheWay(PathBuf),
     #[error(
-        "{own} has no data, and etcd's files beside it are stale: stop Milvus and run `quorate \
-         backup restore SOURCE {target}`. To take them over again, delete {note}; Milvus then \
-         deletes every file that is newer"
+        "{own} has no data, and etcd's files beside it are stale: stop Milvus and run {}. To take \
+         them over again, delete {note}; Milvus then deletes every file that is newer",
+        command!("quorate backup restore SOURCE {}", [target])
     )]
-    Stale { own: PathBuf, note: PathBuf, target: String },
+    Stale { own: PathBuf, note: PathBuf, target: Command },
     #[error(
         "etcd has run on {etcd} since Quorate's data in {own} was made, or was never taken over, \
          so the two differ ({sign}). If etcd was started on its stale files, even with Milvus, \
@@ -107,7 +108,8 @@ pub enum Refusal {
     HasData(PathBuf),
     #[error(
         "the group has grown, and member {other} still runs: start on the empty volume and \
-         run `quorate member replace {member}`, or stop the other members first"
+         run {}, or stop the other members first",
+        command!("quorate member replace {}", member)
     )]
     GroupRuns { member: u64, other: raft::Member },
 }

@@ -12,6 +12,7 @@ use coordinator::verdict::findings::Verdict;
 use coordinator::verdict::reasons::group::Reason;
 use net::host::spawn_blocking;
 use proto::v1::FindBackupsResponse;
+use remedy::Remedy;
 use restore::advice;
 use restore::listing::Listing;
 use state::State;
@@ -25,12 +26,15 @@ const LOOK_WAIT: Duration = Duration::from_secs(3);
 /// Within this time after its start, a group that still counts this member has called it.
 const CALL_WAIT: Duration = Duration::from_secs(2);
 
+/// The answer, and its remedy as a value.
+type Found = (FindBackupsResponse, Remedy);
+
 #[derive(Debug)]
 pub(crate) struct EmptyMember {
     location: Location,
     started: Instant,
     /// With the time at which that look began.
-    found: watch::Sender<Option<(Instant, FindBackupsResponse)>>,
+    found: watch::Sender<Option<(Instant, Found)>>,
     asked: Notify,
 }
 
@@ -54,7 +58,7 @@ impl EmptyMember {
                 return;
             };
             self.found.send_replace(Some((began, found.clone())));
-            let FindBackupsResponse { finding, remedy, .. } =
+            let (FindBackupsResponse { finding, .. }, remedy) =
                 self.unless_wanted(&core, found).await;
             if !finding.is_empty() && finding != told {
                 warn!("this member has no data, and {finding}: {remedy}");
@@ -65,18 +69,19 @@ impl EmptyMember {
     }
 
     /// While a group counts this member, the remedy is a replacement, never a restore.
-    async fn unless_wanted(&self, core: &Core, found: FindBackupsResponse) -> FindBackupsResponse {
+    async fn unless_wanted(&self, core: &Core, (found, remedy): Found) -> Found {
         if !found.finding.is_empty() {
             sleep_until(self.started + CALL_WAIT).await;
         }
         if is_empty(core) && core.raft.trouble().is_none() {
-            return found;
+            return (found, remedy);
         }
-        FindBackupsResponse { finding: String::new(), remedy: String::new(), ..found }
+        let silent = FindBackupsResponse { finding: String::new(), remedy: String::new(), ..found };
+        (silent, Remedy::default())
     }
 
     /// The result of a look that began after `since`, or else of the last one.
-    async fn found_since(&self, since: Instant, core: &Core) -> FindBackupsResponse {
+    async fn found_since(&self, since: Instant, core: &Core) -> Found {
         let mut found = self.found.subscribe();
         let is_fresh = |it: &Option<(Instant, _)>| it.as_ref().is_some_and(|it| it.0 >= since);
         let _too_slow = timeout(LOOK_WAIT, found.wait_for(is_fresh)).await.map(drop);
@@ -94,7 +99,7 @@ impl api::BackupFinder for EmptyMember {
         }
         let asked = Instant::now();
         self.asked.notify_one();
-        self.found_since(asked, core).await
+        self.found_since(asked, core).await.0
     }
 }
 
@@ -104,7 +109,7 @@ impl Check for EmptyMember {
         if verdict.count(Reason::NoGroup) == 0 {
             return Loads::Ours;
         }
-        let FindBackupsResponse { finding, remedy, .. } =
+        let (FindBackupsResponse { finding, .. }, remedy) =
             self.found_since(self.started, core).await;
         if let Some(trouble) = core.raft.trouble() {
             verdict.withdraw(Reason::NoGroup);

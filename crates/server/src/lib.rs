@@ -32,7 +32,6 @@ pub mod undo;
 pub use api::{READ_SERVICE, WRITE_SERVICE, differences};
 pub use coordinator::clock;
 pub use coordinator::history::ended;
-pub use coordinator::verdict::quoted;
 pub use descriptors::raise as raise_open_files;
 pub use error::Error;
 pub use node::{Bound, Coordinator};

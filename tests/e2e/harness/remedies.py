@@ -9,6 +9,8 @@ from harness.paths import ETCDCTL, quorate_binary
 from harness.processes import Process, Processes
 
 PLACEHOLDER = re.compile(r"(?<![\w/.-])[A-Z]+(?![\w/.-])")
+# A shell that gets one of these unquoted does something else, or makes the file `ran`.
+NAMES = ["two words", "it's \"so\"", "a; touch ran", "$(touch ran)", "`touch ran`", "-x", "--yes"]
 
 
 def commands(text: str) -> list[str]:
@@ -44,7 +46,9 @@ class Shell:
 
     def run(self, command: str, code: int = 0) -> str:
         """What it prints; it must exit with this code."""
-        return finished(self.start(command), code)
+        said = finished(self.start(command), code)
+        require(not (self.folder / "ran").exists(), f"a name in `{command}` has run")
+        return said
 
 
 def finished(process: Process, code: int = 0) -> str:

@@ -176,6 +176,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("group/storm-on-etcd", Heavy, "LAB_ETCD=3.7.4 stores test_storm.py --seeds 4"),
     ("group/fences", Light, "milvus fences"),
     ("group/remedies", Light, "stores test_member_remedies.py test_key_remedies.py"),
+    ("group/names", Light, "stores test_names.py -n 3"),
     ("group/verdicts", Heavy, "manual test_verdicts.py --all"),
     ("group/leases", Light, "milvus leases --number 2000"),
     ("group/simulated", Heavy, "STACK_SEEDS=300 test stack::every_connected"),

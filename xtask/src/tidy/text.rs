@@ -56,6 +56,7 @@ pub(crate) fn examine(file: &SourceFile, findings: &mut Vec<Finding>) {
         head(file, findings);
         module_name(file, findings);
         standard_library(file, findings);
+        formatted_commands(file, findings);
     }
 }
 
@@ -121,6 +122,27 @@ fn module_name(file: &SourceFile, findings: &mut Vec<Finding>) {
     for name in banned.filter(|part| MODULE_NAMES.contains(part)) {
         let text = format!("`{name}` says nothing; name the module after what it holds");
         findings.push(Finding::new(&file.path, 0, "module-name", text));
+    }
+}
+
+/// A name that is formatted into a command runs as code when somebody pastes it. The words of `state`
+/// are stored, and cannot change.
+fn formatted_commands(file: &SourceFile, findings: &mut Vec<Finding>) {
+    let is_exempt =
+        ["crates/state/", "crates/cli/src/reference"].iter().any(|it| file.path.starts_with(it));
+    if !file.path.starts_with("crates/") || file.path.contains("test") || is_exempt {
+        return;
+    }
+    for start in ["`quorate ", "`etcdctl ", "`kubectl ", "`helm "] {
+        for (at, _) in file.text.match_indices(start) {
+            let (before, command) = file.text.split_at(at + 1);
+            let is_comment =
+                before.rsplit('\n').next().is_some_and(|it| it.trim().starts_with("//"));
+            if !is_comment && command.split(['`', '"']).next().is_some_and(|it| it.contains('{')) {
+                let (number, text) = (before.lines().count(), "build it with remedy::command!");
+                findings.push(Finding::new(&file.path, number, "formatted-command", text));
+            }
+        }
     }
 }
 

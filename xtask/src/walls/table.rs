@@ -7,8 +7,9 @@ use std::path::Path;
 use crate::tidy::tree;
 
 /// Our crates, each with those of ours that it may name; both without `quorate-` before the name.
-const OURS: [(&str, &str); 24] = [
+const OURS: [(&str, &str); 25] = [
     ("state", ""),
+    ("remedy", ""),
     ("planner", "state"),
     ("proto", ""),
     ("input", ""),
@@ -106,6 +107,10 @@ pub(crate) fn judge(package: &str, dependency: &str) -> Option<String> {
     };
     let breach = || Some(format!("{package} may not depend on {dependency}"));
     let mut below = below?.split_whitespace().map(self::package);
+    // Whoever gives advice needs it. What `state` says is stored, so it must not follow changes there.
+    if dependency == "quorate-remedy" && package != "quorate-state" {
+        return None;
+    }
     if ours().any(|(name, _)| name == dependency) {
         return if below.any(|name| name == dependency) { None } else { breach() };
     }

@@ -8,6 +8,7 @@ use coordinator::verdict::reasons::{Impact, Severity};
 use coordinator::verdict::{self, members};
 use proto::v1;
 use raft::{ReadError, Trouble};
+use remedy::Part;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
@@ -117,5 +118,20 @@ fn wire(Finding { reason, text, remedy }: Finding) -> v1::Finding {
         Some(Impact::Fails) => v1::Impact::Fails,
     };
     let (subject, reason) = (reason.subject.name().to_owned(), reason.name.to_owned());
-    v1::Finding { reason, severity: severity.into(), text, remedy, subject, impact: impact.into() }
+    let command = |it: &remedy::Command| v1::RemedyCommand {
+        line: it.line(),
+        words: it.words(),
+        place: it.place().name().into(),
+        needs_quorum: it.needs_quorum(),
+        cost: it.cost().name().into(),
+    };
+    v1::Finding {
+        reason,
+        severity: severity.into(),
+        text,
+        remedy: remedy.to_string(),
+        commands: remedy.commands().iter().map(command).collect(),
+        subject,
+        impact: impact.into(),
+    }
 }

@@ -10,6 +10,7 @@ use coordinator::view::View;
 use futures::future::OptionFuture;
 use planner::demand::Obstacle;
 use proto::v1;
+use remedy::command;
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{CollectionId, GroupName, Text};
@@ -220,9 +221,9 @@ fn refuse_quarantined(
     };
     let message = format!(
         "{item} of {collection} is quarantined for another {} s, because nodes die when they load \
-         it; `quorate explain collection {}` has the evidence and the remedy",
+         it; {} has the evidence and the remedy",
         ms.div_ceil(1_000),
-        collection.0
+        command!("quorate explain collection {}", collection.0)
     );
     Err(query::refuse(ITEM_QUARANTINED, message))
 }

@@ -62,7 +62,7 @@ pub fn progress(
     let wait = if explained { planner::explain_load(state, load, now) } else { None };
     if let Some(wait) = wait {
         progress.waiting_for = state.calendar().in_text(&wait.what);
-        progress.unblocked_by = wait.unblock;
+        progress.unblocked_by = wait.unblock.to_string();
     }
     progress
 }

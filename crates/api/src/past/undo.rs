@@ -7,6 +7,7 @@ use milvus_guard::undo::Plan;
 use net::host::spawn_blocking;
 use proto::v1;
 use proto::v1::stage_undo_request::Step;
+use remedy::command;
 use state::State;
 use state::command::Command;
 use state::epoch::Revision;
@@ -207,8 +208,8 @@ fn lack(bytes: u64, who: &str, used: u64, limit: u64) -> String {
 
 fn too_large(lack: &str, before: Revision) -> String {
     format!(
-        "{lack}. {MORE_OR_LESS}. Or save the state from before with \
-         `quorate backup save FILE --at {before}`, and restore it"
+        "{lack}. {MORE_OR_LESS}. Or save the state from before with {}, and restore it",
+        command!("quorate backup save FILE --at {}", before)
     )
 }
 

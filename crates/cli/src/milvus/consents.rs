@@ -11,6 +11,7 @@ use client::proto::{
 use console::{Code, Failure, Global, Output, connect};
 use migrate::{Setting, refused, shown, woodpecker};
 use milvus_files::{Report, Verdict};
+use remedy::command;
 use serde_json::json;
 
 use super::verify;
@@ -171,13 +172,13 @@ impl Check {
         if self.accepts_loss || (is_sound && !report.is_blank()) {
             return Ok(Some(report));
         }
-        let (path, storage) = (server::quoted(path), server::quoted(&storage.to_string()));
-        let flag = given.map_or(String::new(), |_| format!(" --milvus-storage {storage}"));
+        let flag = given.map(|_| command!("--milvus-storage {}", storage));
         let why = format!(
-            "garbage collection stays off: {}. `quorate milvus verify {storage} --root {path}` has \
-             the details. To let Milvus delete every file that its keys do not name all the same, \
-             run `quorate milvus allow-cleanup --root {path}{flag} --accept-loss`",
-            report.summary()
+            "garbage collection stays off: {}. {} has the details. To let Milvus delete every file \
+             that its keys do not name all the same, run {}",
+            report.summary(),
+            command!("quorate milvus verify {} --root {}", storage, path),
+            command!("quorate milvus allow-cleanup --root {} {} --accept-loss", path, [flag])
         );
         Err(Failure::new(Code::Conflict, why))
     }

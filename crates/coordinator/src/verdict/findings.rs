@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use remedy::Remedy;
 use state::ids::CollectionId;
 
 use super::pods::Pod;
+use super::quorum;
 use super::reasons::{Definition, Severity};
 
 /// Findings of one reason that are put into words; further ones are only counted.
@@ -19,7 +21,7 @@ type Reason = &'static Definition;
 pub struct Finding {
     pub reason: Reason,
     pub text: String,
-    pub remedy: String,
+    pub remedy: Remedy,
 }
 
 /// Everything that was found.
@@ -96,7 +98,7 @@ impl Verdict {
     pub fn add<T, R>(&mut self, reason: impl Into<Reason>, words: impl FnOnce() -> (T, R))
     where
         T: Into<String>,
-        R: Into<String>,
+        R: Into<Remedy>,
     {
         self.record(reason.into(), None, words);
     }
@@ -109,7 +111,7 @@ impl Verdict {
         words: impl FnOnce() -> (T, R),
     ) where
         T: Into<String>,
-        R: Into<String>,
+        R: Into<Remedy>,
     {
         self.record(reason.into(), Some(of), words);
     }
@@ -121,8 +123,9 @@ impl Verdict {
         words: impl FnOnce() -> (T, R),
     ) where
         T: Into<String>,
-        R: Into<String>,
+        R: Into<Remedy>,
     {
+        let lacks_quorum = quorum::is_missing(self);
         let found = self.found.entry(reason).or_default();
         found.count += 1;
         let has_room = found.causes.len() < LISTED_MAX;
@@ -142,8 +145,10 @@ impl Verdict {
             return;
         }
         let (text, remedy) = words();
-        let remedy: String = remedy.into();
-        let remedy = self.pod.as_ref().map(|pod| pod.run_here(&remedy)).unwrap_or(remedy);
+        let mut remedy = quorum::possible(remedy.into(), lacks_quorum, reason);
+        if let Some(pod) = &self.pod {
+            remedy = pod.run_here(remedy);
+        }
         let first = Finding { reason, text: text.into(), remedy };
         found.listed.extend((found.count <= LISTED_MAX).then(|| first.clone()));
         found.causes.extend(is_first.then(|| Cause {
@@ -190,6 +195,6 @@ impl Verdict {
 }
 
 fn more(reason: Reason, count: usize) -> Option<Finding> {
-    let remedy = String::from("as for those above");
+    let remedy = Remedy::from("as for those above");
     (count > 0).then(|| Finding { reason, text: format!("and {count} more"), remedy })
 }

@@ -4,6 +4,7 @@ use futures::future::join_all;
 use proto::members::from_member::Answer;
 use proto::members::to_member::Call;
 use proto::members::{LimitHit, TellLimits};
+use remedy::{command, remedy};
 use state::settings::Setting;
 use state::{State, level};
 
@@ -29,9 +30,9 @@ pub(super) async fn judge(core: &Core, state: &State, answers: &Answers, verdict
     for LimitHit { text, setting, enough, is_only_near } in hits {
         let remedy = match Setting::of(&setting) {
             Some(it) if state.number(it) >= enough => continue,
-            Some(_) => format!(
-                "find out why that client sends so much; to let it, run `quorate settings set \
-                 {setting}={enough}`"
+            Some(it) => remedy!(
+                "find out why that client sends so much; to let it, run {set}",
+                set = command!("quorate settings set {}={}", it.name(), enough)
             ),
             None => "change that client, so that it stays within the limit".into(),
         };

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use proto::raft::v1::OldMember;
 use raft::{Member, MemberWitness, PeerStatus, Rejoin};
+use remedy::{Remedy, command, remedy};
 use state::State;
 use state::level::{SERVED, TIME_OF_DAY};
 
@@ -79,9 +80,10 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
     let rejoins = &answers.probed.rejoins;
     for learner in seats.iter().filter(|it| !it.voter && !rejoins.contains_key(&it.member.member)) {
         let Member { member, peer_address, client_address, .. } = &learner.member;
-        let remedy = format!(
-            "unless it is being added right now, finish with `quorate member add \
-             {member}={peer_address},{client_address}`, or run `quorate member remove {member}`"
+        let remedy = remedy!(
+            "unless it is being added right now, finish with {add}, or run {remove}",
+            add = command!("quorate member add {}={},{}", member, peer_address, client_address),
+            remove = command!("quorate member remove {}", member)
         );
         needing_quorum(
             Reason::Learner,
@@ -98,7 +100,7 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
 }
 
 /// Adds a finding whose remedy works only in a group that has a quorum.
-fn needing_quorum(reason: Reason, text: String, remedy: String, verdict: &mut Verdict) {
+fn needing_quorum(reason: Reason, text: String, remedy: Remedy, verdict: &mut Verdict) {
     let remedy = if quorum::is_missing(verdict) { quorum::COMES_FIRST.into() } else { remedy };
     verdict.add(reason, || (text, remedy));
 }
@@ -118,9 +120,9 @@ fn replaced(probed: &raft::Probed, verdict: &mut Verdict) {
         };
         let text = format!("member {member} of the replaced group {cluster_id} still runs {how}");
         let peer = if peer_address.is_empty() { "PEER" } else { peer_address };
-        let remedy = format!(
-            "stop it; to use it here, start it on an empty directory and run `quorate member add \
-             {member}={peer},CLIENT`"
+        let remedy = remedy!(
+            "stop it; to use it here, start it on an empty directory and run {add}",
+            add = command!("quorate member add {}={},CLIENT", member, peer)
         );
         verdict.add(Reason::OldMemberRunning, || (text, remedy));
     }
@@ -145,7 +147,7 @@ pub(super) fn differ(text: String, verdict: &mut Verdict) {
     verdict.add(Reason::MembersDiffer, || (text, remedy));
 }
 
-pub(super) fn remedy_of(trouble: &raft::Trouble, verdict: &Verdict) -> String {
+pub(super) fn remedy_of(trouble: &raft::Trouble, verdict: &Verdict) -> Remedy {
     verdict.pod().and_then(|pod| pod.trouble(trouble)).unwrap_or_else(|| trouble.remedy())
 }
 
@@ -175,11 +177,13 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
             (None, None) => format!("member {member} does not answer"),
         };
         let or_tls = if has_tls { ", or check its tls.ca and tls.cert" } else { "" };
-        let mut remedy = format!("start it, or fix the network{or_tls}");
+        let mut remedy = remedy!("start it, or fix the network{or_tls}");
         if !quorum::is_missing(verdict) {
-            remedy = format!(
-                "{remedy}; if it lost its data, run `quorate member replace {member}`; if it \
-                 moved, `quorate member update {member}=PEER,CLIENT`"
+            remedy = remedy!(
+                "{remedy}; if it lost its data, run {replace}; if it moved, {update}",
+                remedy,
+                replace = command!("quorate member replace {}", member),
+                update = command!("quorate member update {}=PEER,CLIENT", member)
             );
         }
         let remedy = verdict.pod().map_or(remedy, |pod| pod.member_away(member));
@@ -191,29 +195,30 @@ fn absent(answers: &Answers, verdict: &mut Verdict) {
 fn rejoin(member: u64, rejoin: Rejoin, probed: &raft::Probed, verdict: &mut Verdict) {
     let (lost, replace) = (
         format!("member {member} has lost its data"),
-        format!("`quorate member replace {member}`"),
+        command!("quorate member replace {}", member),
     );
     let wait = "wait, and stop no other member meanwhile";
     let (text, remedy) = match rejoin {
-        Rejoin::Due | Rejoin::After(_) if quorum::is_missing(verdict) => (lost, String::new()),
+        Rejoin::Due | Rejoin::After(_) if quorum::is_missing(verdict) => (lost, Remedy::default()),
         Rejoin::Due | Rejoin::After(_) if probed.too_small.contains_key(&member) => {
             (lost, "give it more memory, and restart it".into())
         }
         // Only the leader learns of other obstacles, such as a full disk or an older release.
         Rejoin::Due => (
             format!("{lost}, and is about to be replaced"),
-            format!("{wait}; if no copy begins within a minute, {replace} says why"),
+            remedy!("{wait}; if no copy begins within a minute, {replace} says why", replace),
         ),
         Rejoin::After(other) => (
             format!("{lost}, and is replaced after member {other}"),
-            format!("wait; if member {other} stays away, run {replace}"),
+            remedy!("wait; if member {other} stays away, run {replace}", replace),
         ),
         Rejoin::CatchingUp => (format!("{lost}, and is copying that of the others"), wait.into()),
-        Rejoin::NotAsked => (lost, format!("run {replace}")),
+        Rejoin::NotAsked => (lost, remedy!("run {replace}", replace)),
         Rejoin::EmptyAgain => (
             format!("{lost} for the second time within an hour, and waits for a person"),
-            format!(
-                "make sure that its data directory is on a persistent volume; then run {replace}"
+            remedy!(
+                "make sure that its data directory is on a persistent volume; then run {replace}",
+                replace
             ),
         ),
         Rejoin::OldVolume => {
@@ -252,8 +257,9 @@ pub(super) fn level(state: &State, answers: &Answers, verdict: &mut Verdict) {
             "the group is at level {level}, and all members know level {known}; until then, \
              {LEVEL_LACKS}"
         );
-        let remedy = format!(
-            "once you will not roll back any more, run `quorate member raise-level {known}`"
+        let remedy = remedy!(
+            "once you will not roll back any more, run {raise}",
+            raise = command!("quorate member raise-level {}", known)
         );
         needing_quorum(Reason::LevelCanRise, text, remedy, verdict);
     }
@@ -271,15 +277,15 @@ pub(super) fn log_time(core: &Core, state: &State, verdict: &mut Verdict) {
              leads to the wrong moment",
             offset_ms.unsigned_abs() / 1_000
         );
-        let remedy = format!(
-            "name moments by their revision; once all members run this release, run `quorate \
-             member raise-level {TIME_OF_DAY}`"
+        let remedy = remedy!(
+            "name moments by their revision; once all members run this release, run {raise}",
+            raise = command!("quorate member raise-level {}", TIME_OF_DAY)
         );
-        needing_quorum(Reason::LogTimeOff, text, remedy, verdict);
+        verdict.add(Reason::LogTimeOff, || (text, remedy));
     }
 }
 
-fn too_low(level: u32, probed: &raft::Probed) -> (String, String) {
+fn too_low(level: u32, probed: &raft::Probed) -> (String, Remedy) {
     let text =
         format!("the group is at level {level}, and this release serves from level {SERVED}");
     let Some((member, known)) = probed.older.iter().min_by_key(|(_, known)| **known) else {
@@ -288,9 +294,12 @@ fn too_low(level: u32, probed: &raft::Probed) -> (String, String) {
     };
     let remedy = match *known {
         SERVED.. => {
-            format!("run `quorate member raise-level {SERVED}`, and go on with the upgrade")
+            remedy!(
+                "run {raise}, and go on with the upgrade",
+                raise = command!("quorate member raise-level {}", SERVED)
+            )
         }
-        _ => format!("stop member {member}, and start it on this release"),
+        _ => remedy!("stop member {member}, and start it on this release"),
     };
     (format!("{text}; member {member} runs {}", raft::release_of(*known)), remedy)
 }

@@ -19,6 +19,7 @@ mod waits;
 use std::time::Duration;
 
 use raft::MemberState;
+use remedy::{command, remedy};
 
 use self::check::Loads;
 use self::findings::Verdict;
@@ -105,13 +106,6 @@ pub async fn judge_past(core: &Core, view: &View, ended: &EndedSessions) -> Verd
     verdict
 }
 
-/// As one word of a shell, for a remedy that people run as it stands.
-#[must_use]
-pub fn quoted(text: &str) -> String {
-    let is_plain = text.chars().all(|it| it.is_alphanumeric() || "/._-:=,".contains(it));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
-
 /// Why the member that answers cannot do its work.
 fn this_member(
     core: &Core,
@@ -123,13 +117,13 @@ fn this_member(
     let member = status.member;
     if status.cluster_id.is_none() {
         let raft::Member { peer_address, client_address, .. } = core.raft.advertised();
-        let address = format!("{member}={peer_address},{client_address}");
-        let remedy = verdict.pod().map(|pod| pod.no_group(&address)).unwrap_or_else(|| {
-            format!(
-                "to take it into a group that exists, run `quorate member add {address}` against \
-                 that group; if all members have lost their data, restore a backup as in \
-                 docs/restore.md; to make a new one, run `quorate member bootstrap MEMBERS`, with \
-                 each member as N=PEER,CLIENT"
+        let add = command!("quorate member add {}={},{}", member, peer_address, client_address);
+        let remedy = verdict.pod().map(|pod| pod.no_group(&add)).unwrap_or_else(|| {
+            remedy!(
+                "to take it into a group that exists, run {add} against that group; if all members \
+                 have lost their data, restore a backup as in docs/restore.md; to make a new one, \
+                 run `quorate member bootstrap MEMBERS`, with each member as N=PEER,CLIENT",
+                add
             )
         });
         verdict.add(Reason::NoGroup, || ("this coordinator belongs to no group yet", remedy));

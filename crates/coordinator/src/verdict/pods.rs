@@ -2,6 +2,7 @@
 //! directory by hand. They are run from the operator's own shell, with `kubectl` and `helm`.
 
 use raft::Trouble;
+use remedy::{Command, Remedy, command, remedy};
 
 /// The pod of the member that gives the verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,42 +24,49 @@ impl Pod {
             member,
             stateful_set: set.into(),
             namespace: namespace.into(),
-            release: release.map(super::quoted),
+            release: release.map(Into::into),
         })
     }
 
-    /// The command that sets these values of the chart, in backquotes.
+    /// The command that sets these values of the chart.
     #[must_use]
-    pub fn helm_upgrade(&self, values: &str) -> Option<String> {
+    pub fn helm_upgrade(&self, values: &str) -> Option<Command> {
         let (namespace, release) = (&self.namespace, self.release.as_ref()?);
-        Some(format!("`helm upgrade -n {namespace} {release} CHART --reuse-values --set {values}`"))
+        Some(command!(
+            "helm upgrade -n {} {} CHART --reuse-values --set {}",
+            namespace,
+            release,
+            values
+        ))
     }
 
     /// How to restore the newest file of the backup job, which no member can see.
     #[must_use]
-    pub fn restore(&self) -> String {
+    pub fn restore(&self) -> Remedy {
         let preview = self.helm_upgrade("restore.from=newest,restore.confirmed=false");
+        let set = &self.stateful_set;
         let how = match preview.zip(self.helm_upgrade("restore.confirmed=CODE")) {
-            Some((preview, confirm)) => {
-                format!("run {preview}, which shows the plan and its code, and then {confirm}")
-            }
-            None => format!(
-                "restore a file from the claim {}-backups as in docs/kubernetes-without-helm.md, \
-                 \"Repair without Helm\"",
-                self.stateful_set
+            Some((preview, confirm)) => remedy!(
+                "run {preview}, which shows the plan and its code, and then {confirm}",
+                preview,
+                confirm
+            ),
+            None => remedy!(
+                "restore a file from the claim {set}-backups as in \
+                 docs/kubernetes-without-helm.md, \"Repair without Helm\""
             ),
         };
-        format!("stop Milvus and {how}")
+        remedy!("stop Milvus and {how}", how)
     }
 
-    /// `address`: of this member, as N=PEER,CLIENT.
-    pub(super) fn no_group(&self, address: &str) -> String {
-        let set = &self.stateful_set;
-        format!(
-            "if all volumes are lost, {}. If the group still runs, run {} with the number of one \
-             of its members. At an installation, wait for the job that bootstraps the group",
-            self.restore(),
-            self.kubectl(&format!("exec {set}-N -- quorate member add {address}"))
+    /// `add`: takes this member into a group.
+    pub(super) fn no_group(&self, add: &Command) -> Remedy {
+        remedy!(
+            "if all volumes are lost, {restore}. If the group still runs, run {add} with the \
+             number of one of its members. At an installation, wait for the job that bootstraps \
+             the group",
+            restore = self.restore(),
+            add = self.kubectl(command!("exec {}-N -- {}", self.stateful_set, [add]))
         )
     }
 
@@ -66,94 +74,101 @@ impl Pod {
         format!("{}-{member}", self.stateful_set)
     }
 
-    fn kubectl(&self, arguments: &str) -> String {
-        format!("`kubectl -n {} {arguments}`", self.namespace)
+    fn kubectl(&self, arguments: Command) -> Command {
+        command!("kubectl -n {} {}", self.namespace, [arguments])
     }
 
     /// Has this pod run the remedy's `quorate` commands: it has the program and a certificate.
     #[must_use]
-    pub fn run_here(&self, remedy: &str) -> String {
-        let exec = format!(
-            "`kubectl -n {} exec -i {} -- quorate ",
-            self.namespace,
-            self.name(self.member)
-        );
-        remedy.replace("`quorate ", &exec)
+    pub fn run_here(&self, remedy: Remedy) -> Remedy {
+        remedy.map_commands(|it| match it.is_ours() {
+            true => self.kubectl(command!("exec -i {} -- {}", self.name(self.member), [it])),
+            false => it.clone(),
+        })
     }
 
     /// A claim is deleted only once its pod is gone, and the next pod gets a new one.
-    pub(super) fn new_volume(&self, member: &str) -> String {
-        let pod = format!("{}-{member}", self.stateful_set);
-        let [claim, pod] = [format!("pvc data-{pod} --wait=false"), format!("pod {pod}")]
-            .map(|what| self.kubectl(&format!("delete {what}")));
-        format!("give it a new volume with {claim} and {pod}")
-    }
-
-    pub(super) fn member_away(&self, member: u64) -> String {
-        let pod = self.name(member);
-        format!(
-            "{} shows why; if its node is off for good, run {}; if its volume is lost, {}",
-            self.kubectl(&format!("describe pod {pod}")),
-            self.kubectl(&format!("delete pod {pod} --force")),
-            self.new_volume(&member.to_string())
+    pub(super) fn new_volume(&self, member: &str) -> Remedy {
+        let name = format!("{}-{member}", self.stateful_set);
+        remedy!(
+            "give it a new volume with {claim} and {pod}",
+            claim = self.kubectl(command!("delete pvc data-{} --wait=false", name)),
+            pod = self.kubectl(command!("delete pod {}", name))
         )
     }
 
-    pub(super) fn disk_low(&self, member: u64) -> String {
+    pub(super) fn member_away(&self, member: u64) -> Remedy {
+        let pod = self.name(member);
+        remedy!(
+            "{describe} shows why; if its node is off for good, run {delete}; if its volume is \
+             lost, {renew}",
+            describe = self.kubectl(command!("describe pod {}", pod)),
+            delete = self.kubectl(command!("delete pod {} --force", pod)),
+            renew = self.new_volume(&member.to_string())
+        )
+    }
+
+    pub(super) fn disk_low(&self, member: u64) -> Remedy {
         let claim = format!("data-{}", self.name(member));
         match self.helm_upgrade("storage.size=SIZE") {
-            Some(command) => format!("enlarge the claim {claim} and the others with {command}"),
+            Some(upgrade) => {
+                remedy!("enlarge the claim {claim} and the others with {upgrade}", upgrade)
+            }
             None => {
                 let size = r#"{"spec":{"resources":{"requests":{"storage":"SIZE"}}}}"#;
-                let patch = self.kubectl(&format!("patch pvc {claim} -p '{size}'"));
-                format!("enlarge its claim with {patch}")
+                let patch = self.kubectl(command!("patch pvc {} -p {}", claim, size));
+                remedy!("enlarge its claim with {patch}", patch)
             }
         }
     }
 
-    pub(super) fn members_differ(&self) -> String {
-        format!(
-            "`quorate member witness` shows which member is alone; copy its volume, then {}",
-            self.new_volume("N")
+    pub(super) fn members_differ(&self) -> Remedy {
+        remedy!(
+            "`quorate member witness` shows which member is alone; copy its volume, then {renew}",
+            renew = self.new_volume("N")
         )
     }
 
     /// In words that "lost for good" follows.
-    pub(super) fn bring_back(&self) -> String {
-        format!(
-            "bring back the pods that {} shows as down, or fix the network; only if the volumes of \
-             most are",
-            self.kubectl("get pods -o wide")
+    pub(super) fn bring_back(&self) -> Remedy {
+        remedy!(
+            "bring back the pods that {list} shows as down, or fix the network; only if the \
+             volumes of most are",
+            list = self.kubectl(command!("get pods -o wide"))
         )
     }
 
-    pub(super) fn recovery(&self) -> String {
+    pub(super) fn recovery(&self) -> Remedy {
         let values = format!("recover.survivor={},recover.confirmed=false", self.member);
         let recover = self.helm_upgrade(&values).map_or_else(
             || "follow docs/kubernetes-without-helm.md, \"Repair without Helm\"".into(),
-            |command| {
-                format!("run {command}, which stops all members and shows what would be lost")
+            |upgrade| {
+                remedy!(
+                    "run {upgrade}, which stops all members and shows what would be lost",
+                    upgrade
+                )
             },
         );
-        format!("stop Milvus and {recover}")
+        remedy!("stop Milvus and {recover}", recover)
     }
 
-    pub(super) fn newest_volume(&self, member: u64) -> String {
-        format!("bind its newest volume to the claim data-{}", self.name(member))
+    pub(super) fn newest_volume(&self, member: u64) -> Remedy {
+        let pod = self.name(member);
+        remedy!("bind its newest volume to the claim data-{pod}")
     }
 
     /// None: the remedy is the same as on a machine.
-    pub(super) fn trouble(&self, trouble: &Trouble) -> Option<String> {
+    pub(super) fn trouble(&self, trouble: &Trouble) -> Option<Remedy> {
         match trouble {
-            Trouble::Wiped { .. } => Some(format!(
-                "it has no data to answer from, so run {} with another member's number; that says \
-                 whether it rejoins by itself, and what to do otherwise",
-                self.kubectl(&format!("exec {}-N -- quorate health", self.stateful_set))
+            Trouble::Wiped { .. } => Some(remedy!(
+                "it has no data to answer from, so run {ask} with another member's number; that \
+                 says whether it rejoins by itself, and what to do otherwise",
+                ask = self.kubectl(command!("exec {}-N -- quorate health", self.stateful_set))
             )),
-            Trouble::Superseded { member } => Some(format!(
-                "{}; if that is lost, {}",
-                self.newest_volume(*member),
-                self.new_volume(&member.to_string())
+            Trouble::Superseded { member } => Some(remedy!(
+                "{bind}; if that is lost, {renew}",
+                bind = self.newest_volume(*member),
+                renew = self.new_volume(&member.to_string())
             )),
             Trouble::Removed { .. } | Trouble::Moved { .. } | Trouble::Fenced { .. } => None,
         }
@@ -181,7 +196,7 @@ mod tests {
         let mut verdict = Verdict::in_pod(Some(pod(None)));
         verdict.add(Reason::MemberAway, || ("", "run `quorate member replace 3`"));
         assert_eq!(
-            verdict.into_findings().next().unwrap().remedy,
+            &*verdict.into_findings().next().unwrap().remedy,
             "run `kubectl -n prod exec -i meta-2 -- quorate member replace 3`"
         );
         assert!(pod(None).disk_low(3).contains("`kubectl -n prod patch pvc data-meta-3 -p '{"));

@@ -2,10 +2,11 @@
 //! is the only one: nothing rejoins, and no command changes the members.
 
 use raft::{PeerStatus, Probed, Rejoin};
+use remedy::{Remedy, command, remedy};
 
 use super::commits::named;
 use super::findings::Verdict;
-use super::quoted;
+use super::reasons::Definition;
 use super::reasons::group::Reason;
 use crate::Core;
 
@@ -27,10 +28,10 @@ pub(super) fn judge(
         (None, _) if is_writable => return,
         (_, Some(lost)) => (
             format!("{NONE}, and none can form without the lost data of {}", named(&lost)),
-            format!(
-                "{}; but if one of those volumes can be brought back, start its member on it \
-                 instead, which loses nothing",
-                recovery(core, member)
+            remedy!(
+                "{recover}; but if one of those volumes can be brought back, start its member on \
+                 it instead, which loses nothing",
+                recover = recovery(core, member)
             ),
         ),
         (Some(why), None) if is_writable => (
@@ -45,10 +46,23 @@ pub(super) fn judge(
         _ => {
             let mend = "start the members that are down, or fix the network; only if most are";
             let mend = core.pod.as_ref().map_or_else(|| mend.into(), super::Pod::bring_back);
-            (NONE.into(), format!("{mend} lost for good, {}", recovery(core, member)))
+            (
+                NONE.into(),
+                remedy!("{mend} lost for good, {recover}", mend, recover = recovery(core, member)),
+            )
         }
     };
     verdict.add(Reason::NoQuorum, || (text, remedy));
+}
+
+/// What of the remedy of a finding can be done now.
+pub(super) fn possible(remedy: Remedy, lacks_quorum: bool, reason: &'static Definition) -> Remedy {
+    let is_blocked = lacks_quorum && reason != <&Definition>::from(Reason::NoQuorum);
+    match remedy.without_quorum().filter(|_| is_blocked) {
+        None => remedy,
+        Some(first) if first.is_empty() => COMES_FIRST.into(),
+        Some(first) => remedy!("{first}; the rest has to wait for a quorum", first),
+    }
 }
 
 pub(super) fn is_missing(verdict: &Verdict) -> bool {
@@ -63,15 +77,14 @@ fn lost_for_good(seats: &[PeerStatus], probed: &Probed) -> Option<Vec<u64>> {
     (!lost.is_empty() && left.len() <= lost.len()).then_some(lost)
 }
 
-fn recovery(core: &Core, member: u64) -> String {
+fn recovery(core: &Core, member: u64) -> Remedy {
     if let Some(pod) = &core.pod {
         return pod.recovery();
     }
     let dir = core.raft.data_dir();
     let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    format!(
-        "stop Milvus and member {member}, and run `quorate member recover --data-dir {}` on its \
-         machine",
-        quoted(&dir.to_string_lossy())
+    remedy!(
+        "stop Milvus and member {member}, and run {recover} on its machine",
+        recover = command!("quorate member recover --data-dir {}", dir.display())
     )
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use planner::WaitCause;
 use planner::demand::Obstacle;
+use remedy::{Remedy, command, remedy};
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{ChannelName, CollectionId, NodeId};
@@ -46,7 +47,13 @@ fn failed_on_demand(state: &State, verdict: &mut Verdict) {
     for (id, failed) in state.failed_loads().filter(|(id, _)| released(*id)) {
         add(state, verdict, (Reason::LoadFailing, id), &"released", || {
             let text = format!("the last load of {} failed: {}", name_of(state, id), failed.reason);
-            (text, format!("repair the cause, and run `quorate collection load {}`", id.0))
+            (
+                text,
+                remedy!(
+                    "repair the cause, and run {load}",
+                    load = command!("quorate collection load {}", id.0)
+                ),
+            )
         });
     }
 }
@@ -110,8 +117,10 @@ pub(super) fn demands(state: &State, demands: &Demands, now: Timestamp, verdict:
 pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdict: &mut Verdict) {
     silent(state, verdict);
     for (name, reservation) in state.restarting() {
-        let text =
-            format!("worker {name} is restarting; its items wait until {}", reservation.until);
+        let text = format!(
+            "worker {name} is restarting; its items wait until {} ms",
+            state.time_of_day(reservation.until)
+        );
         verdict.add(Reason::WorkerRestarting, || (text, "start it again under the same name"));
     }
     // A writer that a channel kills again and again has no rival.
@@ -145,8 +154,12 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
     // A quarantine is a cause of its own, which no further node would end.
     let is_quarantined = || state.suspects_of(id).any(|(_, it)| it.failed_trials > 0);
     // The cause is not looked for here: that visits segments.
-    let explain =
-        || format!("`quorate explain collection {}` names the cause and its remedy", id.0);
+    let explain = || {
+        remedy!(
+            "{explain} names the cause and its remedy",
+            explain = command!("quorate explain collection {}", id.0)
+        )
+    };
     let readable = state.is_readable(load);
     if load.current.is_some() && !readable {
         add(state, verdict, (Reason::CollectionUnreadable, id), &is_quarantined(), || {
@@ -175,7 +188,7 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
             add(state, verdict, (Reason::ReplicaWithoutNode, id), &replica.group, || {
                 let group = planner::group_to_join(state, &replica.group);
                 let text = format!("replica {} of {} has no node", replica.replica, named());
-                (text, format!("let a query node join {group}, or load fewer replicas"))
+                (text, remedy!("let a query node join {group}, or load fewer replicas", group))
             });
         } else if readable
             && replica.phase == ReplicaPhase::Serving
@@ -189,7 +202,7 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
     }
 }
 
-fn add<R: Into<String>>(
+fn add<R: Into<Remedy>>(
     state: &State,
     verdict: &mut Verdict,
     (reason, collection): (Reason, CollectionId),
@@ -263,7 +276,10 @@ pub(super) fn unwatched(state: &State, history: &History, now: Timestamp, verdic
         Some(_) => format!("{text}; writers died soon after they got it, so it waits for a trial"),
         None => text,
     };
-    let remedy = format!("`quorate explain channel {first}` names the cause and its remedy");
+    let remedy = remedy!(
+        "{explain} names the cause and its remedy",
+        explain = command!("quorate explain channel {}", first)
+    );
     verdict.add(Reason::ChannelsWithoutNode, || (text, remedy));
 }
 

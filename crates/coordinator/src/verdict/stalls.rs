@@ -2,6 +2,7 @@
 
 use proto::raft::v1::DiskStall;
 use raft::PeerStatus;
+use remedy::remedy;
 
 use super::findings::Verdict;
 use super::members::Answers;
@@ -26,7 +27,7 @@ pub(super) fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdi
         match ended_ago_ms {
             None => verdict.add(reason, || {
                 let so = if writes_wait { "writes are blocked" } else { "a majority still syncs" };
-                let remedy = format!("{REMEDY}; do not restart members, they resume by themselves");
+                let remedy = remedy!("{REMEDY}; do not restart members, they resume by themselves");
                 (format!("{disk} has been stalled for {lasted_s} s: {so}"), remedy)
             }),
             Some(ago_ms) if *lasted_ms >= NOTED_FROM_MS && *ago_ms < NOTED_FOR_MS => {

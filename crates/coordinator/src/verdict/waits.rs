@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use planner::{LoadWait, WaitCause};
+use remedy::{Remedy, command, remedy};
 use state::State;
 use state::channel::ChannelSpec;
 use state::epoch::Timestamp;
@@ -93,8 +94,8 @@ fn add(
             bytes => format!("; {bytes} bytes of memory are missing"),
         };
         (
-            format!("{subject} {name} {predicate}: {what}{missing}"),
-            format!("it goes on once {unblock}"),
+            format!("{subject} {name} {predicate}: {}{missing}", state.calendar().in_text(&what)),
+            remedy!("it goes on once {unblock}", unblock),
         )
     });
 }
@@ -104,17 +105,23 @@ pub(super) fn quarantined(state: &State, now: Timestamp, verdict: &mut Verdict) 
     for (channel, suspect) in state.suspect_channels(now).filter(|(_, it)| it.failed_trials > 0) {
         let ChannelSpec { name, collection, .. } = &*channel.spec;
         verdict.add(Reason::ItemQuarantined, || {
-            let deaths = suspect.deaths.iter().map(|it| format!("{} at {}", it.worker, it.at));
+            let deaths = suspect
+                .deaths
+                .iter()
+                .map(|it| format!("{} at {} ms", it.worker, state.time_of_day(it.at)));
             let deaths = Vec::from_iter(deaths).join(", ");
             let text = format!(
                 "data channel {name} is quarantined, because writers died soon after they got it: \
                  {deaths}"
             );
             let then = match state.collection(*collection) {
-                Some(_) => format!(", then run `quorate collection retry {}`", collection.0),
-                None => String::from("; the channel is tried again after a pause"),
+                Some(_) => remedy!(
+                    ", then run {retry}",
+                    retry = command!("quorate collection retry {}", collection.0)
+                ),
+                None => Remedy::from("; the channel is tried again after a pause"),
             };
-            (text, format!("read those workers' logs and repair the cause{then}"))
+            (text, remedy!("read those workers' logs and repair the cause{then}", then))
         });
     }
     for (of, _) in state.suspects().filter(|(_, suspect)| suspect.failed_trials > 0) {
@@ -123,7 +130,14 @@ pub(super) fn quarantined(state: &State, now: Timestamp, verdict: &mut Verdict) 
             continue;
         };
         verdict.add(Reason::ItemQuarantined, || {
-            (format!("in {}, {}", name_of(state, of.collection), wait.what), wait.unblock)
+            (
+                format!(
+                    "in {}, {}",
+                    name_of(state, of.collection),
+                    state.calendar().in_text(&wait.what)
+                ),
+                wait.unblock,
+            )
         });
     }
 }
@@ -135,9 +149,9 @@ pub(super) fn garbage(state: &State, now: Timestamp, verdict: &mut Verdict) {
     if state.garbage_awaits_consent() {
         verdict.add(Reason::GarbageHeld, || {
             let generation = state.revision().generation();
-            let remedy = format!(
-                "if no other group uses these files any more, run `quorate settings set \
-                 garbage_generation={generation}`"
+            let remedy = remedy!(
+                "if no other group uses these files any more, run {set}",
+                set = command!("quorate settings set garbage_generation={}", generation)
             );
             ("this group was restored, so it lists no files for deletion", remedy)
         });
@@ -153,7 +167,14 @@ pub(super) fn garbage(state: &State, now: Timestamp, verdict: &mut Verdict) {
                  compactions and drops are refused"
             );
             let raised = max.saturating_mul(2).max(count.saturating_mul(2));
-            (text, format!("{cleaner}; or run `quorate settings set garbage_max={raised}`"))
+            (
+                text,
+                remedy!(
+                    "{cleaner}; or run {set}",
+                    cleaner = Remedy::from(cleaner),
+                    set = command!("quorate settings set garbage_max={}", raised)
+                ),
+            )
         });
     }
     let retention_ms = state.garbage_retention_ms();
@@ -163,8 +184,10 @@ pub(super) fn garbage(state: &State, now: Timestamp, verdict: &mut Verdict) {
     if let Some((at, key)) = listed.filter(|(at, _)| now.since(*at) > patience_ms) {
         verdict.add(Reason::GarbageUnconfirmed, || {
             let text = format!(
-                "{} of {} has been garbage since {at}, and nobody has confirmed its deletion",
-                key.segment, key.collection
+                "{} of {} has been garbage since {} ms, and nobody has confirmed its deletion",
+                key.segment,
+                key.collection,
+                state.time_of_day(at)
             );
             (text, cleaner)
         });

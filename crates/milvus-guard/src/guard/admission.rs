@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use coordinator::Core;
 use proto::etcdserverpb::RangeRequest;
+use remedy::remedy;
 use state::State;
 use state::keys::command::{Operand, Operation, Put, Transaction};
 use state::keys::milvus::consent::is_under;
@@ -210,7 +211,7 @@ impl Guard {
 }
 
 fn held(core: &Core, Finding { text, remedy }: &Finding) -> Status {
-    refusal(core, format!("Quorate holds this start. {text}: {remedy}"))
+    refusal(core, remedy!("Quorate holds this start. {text}: {remedy}", remedy))
 }
 
 /// Milvus and Woodpecker create these keys only by a compare, unlike a person who repairs. Every

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use remedy::{command, remedy};
 use state::keys::command::{Put, PutLease};
 use tokio::time::{Instant, sleep};
 use tonic::Status;
@@ -39,14 +40,15 @@ pub(super) async fn admit(port: &dyn Port, put: &Put) -> Result<(), Status> {
         let renewed_ms = silent_ms.map(|ms| now.0.saturating_sub(ms));
         if renewed_ms > Some(holder.note.at.0.saturating_add(MARGIN_MS)) || began.elapsed() >= WAIT
         {
+            let key = &put.key;
+            let lease = format!("{:016x}", holder.lease.lease.0);
             return Err(refusal(
                 port.core(),
-                format!(
-                    "Quorate holds this coordinator: {} was deleted, but the process that had it \
-                     still runs, and both would be active. Stop every process of Milvus before \
-                     you start any. If you know that it is not active, run `etcdctl lease revoke \
-                     {:016x}`",
-                    put.key, holder.lease.lease.0
+                remedy!(
+                    "Quorate holds this coordinator: {key} was deleted, but the process that had \
+                     it still runs, and both would be active. Stop every process of Milvus before \
+                     you start any. If you know that it is not active, run {revoke}",
+                    revoke = command!("etcdctl lease revoke {}", lease)
                 ),
             ));
         }

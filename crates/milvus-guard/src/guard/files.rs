@@ -9,10 +9,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use coordinator::Core;
 use coordinator::verdict::findings::Verdict;
-use coordinator::verdict::quoted;
 use parking_lot::Mutex;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
+use remedy::{command, remedy};
 use state::keys::milvus::root_path;
 use state::{State, level};
 use tokio::time::sleep;
@@ -137,11 +137,14 @@ impl Guard {
                  garbage collection off: {why}",
                 shown(&root)
             );
-            let remedy = format!(
+            let remedy = remedy!(
                 "make the storage answer, or correct `milvus.storage` and restart the members; \
-                 `quorate milvus verify {} {}` tries it at once",
-                quoted(&files.storage.location()),
-                advice::root_flag(state.keys(), &root)
+                 {verify} tries it at once",
+                verify = command!(
+                    "quorate milvus verify {} {}",
+                    files.storage.location(),
+                    [advice::root_flag(state.keys(), &root)]
+                )
             );
             (text, remedy)
         });

@@ -9,6 +9,7 @@ use coordinator::door::Door;
 use coordinator::verdict::check::{Check, Loads};
 use coordinator::verdict::findings::Verdict;
 use coordinator::view::View;
+use remedy::{command, remedy};
 use state::State;
 use state::epoch::Timestamp;
 use state::keys::milvus::root_path;
@@ -64,7 +65,7 @@ impl Guard {
 
     pub(super) fn missed(&self, core: &Core, state: &State, missed: &Missed<'_>) -> Finding {
         if missed.is_of_files() {
-            let restore = self.backups.restore(core).of("BACKUP");
+            let restore = self.backups.restore(core).of(&command!("BACKUP"));
             return advice::older_than_files(state, missed, self.milvus_storage(), &restore);
         }
         advice::missed(state, missed, &self.backups.restore_timeline(core, missed.timeline))
@@ -138,10 +139,11 @@ fn judge_pause(state: &State, root: &[u8], has_seen_files: bool, verdict: &mut V
                  tells Milvus to start with garbage collection off; {known}",
                 switch()
             );
-            let remedy = format!(
-                "once your collections are whole and you need no other file, run `quorate milvus \
-                 allow-cleanup {}` and restart Milvus",
-                advice::root_flag(keys, root)
+            let remedy = remedy!(
+                "once your collections are whole and you need no other file, run {allow} and \
+                 restart Milvus",
+                allow =
+                    command!("quorate milvus allow-cleanup {}", [advice::root_flag(keys, root)])
             );
             (text, remedy)
         });
@@ -161,7 +163,7 @@ fn judge_pause(state: &State, root: &[u8], has_seen_files: bool, verdict: &mut V
              Milvus to start with garbage collection off",
             switch()
         );
-        let remedy = format!("{remedy}; the pause then ends by itself");
+        let remedy = remedy!("{remedy}; the pause then ends by itself");
         verdict.add(Reason::CleanupOff, || (text, remedy));
     } else if waiting::needs_restart(keys, root) {
         let text = format!(

@@ -23,6 +23,7 @@ use parking_lot::Mutex;
 use proto::etcdserverpb::TxnRequest;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
+use remedy::Remedy;
 use state::keys::Keys;
 use state::octets::Octets;
 use tokio::time::Instant;
@@ -71,7 +72,7 @@ pub trait Backups: Debug + Send + Sync {
     fn restore(&self, core: &Core) -> Restore;
 
     /// How to restore this timeline, in words that follow "stop Milvus;".
-    fn restore_timeline(&self, core: &Core, timeline: &str) -> String;
+    fn restore_timeline(&self, core: &Core, timeline: &str) -> Remedy;
 }
 
 /// The door through which Milvus' calls come.
@@ -168,8 +169,11 @@ async fn write(core: &Core, request: TxnRequest) -> Result<(), Status> {
 }
 
 /// Also in the member's own log, for an operator who never sees that of Milvus.
-fn refusal(core: &Core, text: String) -> Status {
-    let text = core.pod.as_ref().map(|pod| pod.run_here(&text)).unwrap_or(text);
+fn refusal(core: &Core, text: Remedy) -> Status {
+    let text = match &core.pod {
+        Some(pod) => pod.run_here(text),
+        None => text,
+    };
     warn!("{text}");
-    Status::failed_precondition(text)
+    Status::failed_precondition(text.to_string())
 }

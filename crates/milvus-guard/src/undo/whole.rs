@@ -1,6 +1,7 @@
 //! An undo of a whole Milvus, which is the only one that a streaming node is known to survive. Its
 //! keys describe one position in its log, and it replays what came later.
 
+use remedy::{Bytes, Command, command};
 use state::State;
 use state::epoch::Revision;
 use state::keys::Keys;
@@ -10,19 +11,17 @@ use state::keys::undo::next_server_id;
 use super::Sides;
 use crate::session::noted_server_ids;
 use crate::streaming::has_streaming_node;
-use crate::words::{shell_word, shown};
+use crate::words::shown;
 use crate::{names, woodpecker};
 
-/// The command that takes a Milvus back to this revision, without its `--yes`. None: a shell
-/// would not take the name of the root.
-pub(crate) fn of_whole_root(state: &State, root: &[u8], to: Revision) -> Option<String> {
+/// The command that takes a Milvus back to this revision, without its `--yes`.
+pub(crate) fn of_whole_root(state: &State, root: &[u8], to: Revision) -> Command {
     let path = root_path(root);
     // Other programs may have keys under a root path such as `/`.
     let is_shared = path.iter().all(|byte| *byte == b'/')
         || state.keys().milvus_roots().any(|other| other != root && other.starts_with(path));
     let prefix = if is_shared { names::key(root, "") } else { path.to_vec() };
-    let prefix = shell_word(&prefix)?;
-    Some(format!("quorate undo --prefix={prefix} --to {to} --overwrite"))
+    command!("quorate undo --prefix={} --to {} --overwrite", [Bytes(&prefix)], to)
 }
 
 impl Sides<'_> {
@@ -54,14 +53,13 @@ impl Sides<'_> {
             ));
         }
         let to = Revision(self.scope.revision.saturating_sub((!self.scope.back_to).into()));
-        let instead = match of_whole_root(self.present, root, to) {
-            _ if self.is_whole(root) => return None,
-            Some(undo) => format!("stop it, and take all its keys back with `{undo}`"),
-            None => restore,
-        };
+        if self.is_whole(root) {
+            return None;
+        }
+        let undo = of_whole_root(self.present, root, to);
         Some(format!(
             "Milvus {name} has a streaming node, and after this undo it can lose rows that it \
-             acknowledges. Instead, {instead}"
+             acknowledges. Instead, stop it, and take all its keys back with {undo}"
         ))
     }
 

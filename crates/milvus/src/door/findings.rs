@@ -8,6 +8,7 @@ use coordinator::verdict::check::Loads;
 use coordinator::verdict::findings::Verdict;
 use milvus_guard::names;
 use milvus_guard::records::Records;
+use remedy::{Remedy, remedy};
 use state::State;
 
 use super::{MilvusDoor, member};
@@ -94,7 +95,10 @@ fn judge_way_back(state: &State, root: &str, verdict: &mut Verdict) {
     if place::is_held(state, root) {
         let text = "this group is Milvus' query coordinator, but this member has no milvus.listen";
         let step = handover::obstacle(state, root).unwrap_or("remove it on every member");
-        let remedy = format!("set it; or, to go back to Milvus' own coordinator, {step}");
+        let remedy = remedy!(
+            "set it; or, to go back to Milvus' own coordinator, {step}",
+            step = Remedy::from(step)
+        );
         verdict.add(Reason::MilvusHandover, || (text, remedy));
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use proto::milvus::common::Status;
 use proto::milvus::query::LoadBalanceRequest;
+use remedy::command;
 use state::State;
 use state::command::Command;
 use state::ids::{CollectionId, NodeId, SegmentId, Text};
@@ -60,7 +61,10 @@ pub(crate) async fn arrived(host: &impl Host, collection: CollectionId) -> Statu
         return Status::default();
     }
     let (left, id) = (moving(&host.state()), collection.0);
-    let text = format!("{left} segments have not moved yet; see `quorate explain collection {id}`");
+    let text = format!(
+        "{left} segments have not moved yet; see {}",
+        command!("quorate explain collection {}", id)
+    );
     refuse(UNNUMBERED, text)
 }
 

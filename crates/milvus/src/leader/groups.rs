@@ -6,6 +6,7 @@ use std::time::Duration;
 use proto::milvus::common::Status;
 use proto::milvus::milvus::TransferNodeRequest;
 use proto::milvus::query::TransferReplicaRequest;
+use remedy::command;
 use state::State;
 use state::command::Command;
 use state::decision::Basis;
@@ -47,7 +48,10 @@ impl<H: Host> Leader<H> {
             }
             if state.group(&name).is_some_and(|config| config.limits > 0) {
                 let remedy = if state.nodes_in(&name).is_empty() {
-                    format!("run `quorate rg update {name} --requests 0 --limits 0` first")
+                    format!(
+                        "run {} first",
+                        command!("quorate rg update {} --requests 0 --limits 0", name)
+                    )
                 } else {
                     "transfer its nodes first".to_owned()
                 };

@@ -166,7 +166,10 @@ fn waits(
             if state.group_of(on).is_none() && !replica.streaming.contains(&on) =>
         {
             if let Some(wait) = super::stalls::explain_suspect(state, key) {
-                return (format!("{on} is to be emptied, but {}", wait.what), wait.unblock);
+                return (
+                    format!("{on} is to be emptied, but {}", wait.what),
+                    wait.unblock.to_string(),
+                );
             }
             let open = candidates.iter().any(|one| one.refused.is_empty() && one.node != on);
             if open {
@@ -176,7 +179,7 @@ fn waits(
                 );
             }
             let unblock = after_failure(state, replica, key, view.time());
-            let unblock = unblock.unwrap_or_else(|| room(state, replica, key));
+            let unblock = unblock.map_or_else(|| room(state, replica, key), |it| it.to_string());
             (format!("{on} is to be emptied, and no other node may have the item"), unblock)
         }
         Place::Serving { on } => stays(view, key, on, candidates),
@@ -206,7 +209,7 @@ fn lacking(
         return (waits, format!("resume the {checker} checker"));
     }
     if let Some(wait) = super::explain_load::withheld(state, key) {
-        return (wait.what, wait.unblock);
+        return (wait.what, wait.unblock.to_string());
     }
     if let Some(shard) = shard.filter(|shard| state.shard_leader(*shard).is_none()) {
         let why = QueryWhy::NoLeader { shard };
@@ -223,7 +226,7 @@ fn lacking(
         |one| format!("no node may have it; {}: {}", one.node, one.refused),
     );
     let failed = after_failure(state, replica, key, view.time());
-    (waits, failed.unwrap_or_else(|| unblock(state, replica, key, candidates)))
+    (waits, failed.map_or_else(|| unblock(state, replica, key, candidates), |it| it.to_string()))
 }
 
 /// The smallest change: the node that lacks least room, or one more node.

@@ -4,12 +4,13 @@
 
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use remedy::{Remedy, command, remedy};
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{NodeId, Shard};
@@ -36,7 +37,7 @@ pub struct LoadWait {
     /// What.
     pub what: String,
     /// What would end it.
-    pub unblock: String,
+    pub unblock: Remedy,
 }
 
 /// The kinds of things that a load can wait for.
@@ -65,7 +66,7 @@ pub enum WaitCause {
 }
 
 impl LoadWait {
-    pub(super) fn new(cause: WaitCause, what: String, unblock: impl Into<String>) -> Self {
+    pub(super) fn new(cause: WaitCause, what: String, unblock: impl Into<Remedy>) -> Self {
         Self { cause, what, unblock: unblock.into() }
     }
 }
@@ -114,7 +115,7 @@ fn restarting(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Optio
     Some(LoadWait::new(
         WaitCause::Restart,
         format!("{}: {why}", replica.replica),
-        unblock(&why, ""),
+        unblock(&why, &Remedy::default()),
     ))
 }
 
@@ -130,7 +131,11 @@ pub(super) fn withheld(state: &State, key: ItemKey) -> Option<LoadWait> {
             .filter(|it| matches!(it.cause, WaitCause::Room | WaitCause::Node))
             .or(Some(wait));
     };
-    Some(LoadWait::new(WaitCause::of(&why), format!("{key}: {why}"), unblock(&why, "")))
+    Some(LoadWait::new(
+        WaitCause::of(&why),
+        format!("{key}: {why}"),
+        unblock(&why, &Remedy::default()),
+    ))
 }
 
 fn no_node(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<LoadWait> {
@@ -139,17 +144,20 @@ fn no_node(state: &State, _: &Load, replica: &Replica, _: Timestamp) -> Option<L
     }
     let (id, group) = (replica.replica, &replica.group);
     let members = state.nodes_in(group).len();
-    let nodes = group_to_join(state, group);
+    let (nodes, or_thawed) = (group_to_join(state, group), thaw(state));
     Some(match members {
         0 => LoadWait::new(
             WaitCause::Node,
             format!("{id}: resource group {group} has no node"),
-            format!("a query node joins {nodes}{}", thaw(state)),
+            remedy!("a query node joins {nodes}{or_thawed}", nodes),
         ),
         members => LoadWait::new(
             WaitCause::Node,
             format!("{id} may use none of the {members} nodes of resource group {group}"),
-            format!("a query node joins {nodes}, or one releases what it has of other replicas"),
+            remedy!(
+                "a query node joins {nodes}, or one releases what it has of other replicas",
+                nodes
+            ),
         ),
     })
 }
@@ -209,7 +217,7 @@ fn lacking(state: &State, load: &Load, replica: &Replica, now: Timestamp) -> Opt
         return Some(LoadWait::new(
             WaitCause::Pause,
             what,
-            format!("`quorate checker activate {checker}`"),
+            command!("quorate checker activate {}", checker),
         ));
     }
     Some(told.unwrap_or_else(|| {
@@ -242,9 +250,9 @@ pub(super) fn nobody(
             "{key} holds deletions, which belong on the leader of their shard: it needs {needed} \
              bytes, and {leader} has {largest} free"
         );
-        let unblock = format!(
-            "a node with room for all deletions of the shard joins {nodes}, or \
-             {leader} gets room"
+        let unblock = remedy!(
+            "a node with room for all deletions of the shard joins {nodes}, or {leader} gets room",
+            nodes
         );
         return Some(LoadWait::new(WaitCause::Room, what, unblock));
     }
@@ -257,22 +265,22 @@ pub(super) fn nobody(
 }
 
 /// What would end it that no node may get an item.
-fn unblock(why: &QueryWhy, nodes: &str) -> String {
+fn unblock(why: &QueryWhy, nodes: &Remedy) -> Remedy {
     match why {
-        QueryWhy::Busy => "a load ends, or item_loads_per_node_max is raised".to_string(),
-        QueryWhy::Restarting { worker, .. } => format!("{worker} registers again"),
-        QueryWhy::IndexBuilding => "the segment is put again with its index built".to_string(),
-        QueryWhy::Leaving => "the nodes release their older copies".to_string(),
+        QueryWhy::Busy => "a load ends, or item_loads_per_node_max is raised".into(),
+        QueryWhy::Restarting { worker, .. } => remedy!("{worker} registers again"),
+        QueryWhy::IndexBuilding => "the segment is put again with its index built".into(),
+        QueryWhy::Leaving => "the nodes release their older copies".into(),
         QueryWhy::CoolingDown { .. } | QueryWhy::Failing { .. } => {
-            format!("the next try succeeds, or another node joins {nodes}")
+            remedy!("the next try succeeds, or another node joins {nodes}", nodes)
         }
         QueryWhy::Silent { .. } => {
-            format!("it answers, is restarted, or another node joins {nodes}")
+            remedy!("it answers, is restarted, or another node joins {nodes}", nodes)
         }
         QueryWhy::NoRoom { needed, .. } => {
-            format!("a node with {needed} bytes free joins {nodes}")
+            remedy!("a node with {needed} bytes free joins {nodes}", nodes)
         }
-        _ => format!("another node joins {nodes}"),
+        _ => remedy!("another node joins {nodes}", nodes),
     }
 }
 
@@ -318,7 +326,7 @@ fn not_known(state: &State, load: &Load, replica: &Replica, _: Timestamp) -> Opt
             return Some(LoadWait::new(
                 WaitCause::View,
                 what,
-                format!("{leader} acknowledges the view of its shard"),
+                remedy!("{leader} acknowledges the view of its shard"),
             ));
         }
     }

@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use remedy::{command, remedy};
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::NodeId;
@@ -47,14 +48,14 @@ pub fn explain_hand_over(state: &State, channel: ItemKey, to: NodeId, now: Times
         state.awaits_deletions(to, channel).then(|| keys.filter(is_missing).min()).flatten()
     else {
         let what = format!("{to} has not acknowledged {channel} with a view that is new enough");
-        let unblock = format!("{to} loads the channel, and acknowledges its newest view");
+        let unblock = remedy!("{to} loads the channel, and acknowledges its newest view");
         return LoadWait::new(WaitCause::Loading, what, unblock);
     };
     let is_placed = state.item(key).is_some_and(|item| item.place.loading() == Some(to));
     let refused = state.replica(key.replica).filter(|_| !is_placed);
     refused.and_then(|replica| nobody(state, replica, key, now)).unwrap_or_else(|| {
         let what = format!("{to} does not have the deletions in {key} yet");
-        LoadWait::new(WaitCause::Loading, what, format!("{to} loads them"))
+        LoadWait::new(WaitCause::Loading, what, remedy!("{to} loads them"))
     })
 }
 
@@ -78,10 +79,9 @@ pub fn explain_suspect(state: &State, key: ItemKey) -> Option<LoadWait> {
         Item::Segment(_) => "; or replace or remove the segment",
         Item::Channel(_) => "",
     };
-    let unblock = format!(
-        "read those workers' logs and repair the cause, then run `quorate collection retry \
-         {}`{or_replace}",
-        collection.0
+    let unblock = remedy!(
+        "read those workers' logs and repair the cause, then run {retry}{or_replace}",
+        retry = command!("quorate collection retry {}", collection.0)
     );
     let what = format!("{item} is quarantined{until}, because {evidence}");
     Some(LoadWait::new(WaitCause::Quarantine, what, unblock))

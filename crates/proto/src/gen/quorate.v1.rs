@@ -8396,7 +8396,7 @@ pub struct MemberLink {
     #[prost(uint64, optional, tag = "3")]
     pub round_trip_us: ::core::option::Option<u64>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Finding {
     /// Stable, such as `member_away`.
     #[prost(string, tag = "1")]
@@ -8415,6 +8415,27 @@ pub struct Finding {
     /// Set for the trouble of a Milvus, on which `quorate health --milvus` fails.
     #[prost(enumeration = "Impact", tag = "6")]
     pub impact: i32,
+    /// Those in `remedy`, in its order. Its words say when each applies; they are not steps to run in turn.
+    #[prost(message, repeated, tag = "7")]
+    pub commands: ::prost::alloc::vec::Vec<RemedyCommand>,
+}
+/// Words in capitals, such as STORAGE, are to be filled in.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RemedyCommand {
+    /// Quoted for a shell.
+    #[prost(string, tag = "1")]
+    pub line: ::prost::alloc::string::String,
+    /// The program and its arguments, to run without a shell.
+    #[prost(string, repeated, tag = "2")]
+    pub words: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Where it runs: `client` (wherever the group is reached), `member` (on its machine) or `kubernetes`.
+    #[prost(string, tag = "3")]
+    pub place: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub needs_quorum: bool,
+    /// The most that it can cost: `nothing`, `reversible`, or `irreversible`, which may also give up data.
+    #[prost(string, tag = "5")]
+    pub cost: ::prost::alloc::string::String,
 }
 /// Workers that are not there.
 #[derive(Clone, PartialEq, ::prost::Message)]

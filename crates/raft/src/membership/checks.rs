@@ -7,6 +7,7 @@ use std::net::{SocketAddr, UdpSocket};
 
 use futures::future::join_all;
 use proto::raft::v1::ProbeResponse;
+use remedy::command;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
 
@@ -66,9 +67,14 @@ pub(super) async fn check_has_data(
         return Ok(());
     }
     refused(format!(
-        "member {member} has no data of this group: start it on an empty directory and run \
-             `quorate member replace {number} --by {number}={},{}`",
-        member.peer_address, member.client_address
+        "member {member} has no data of this group: start it on an empty directory and run {}",
+        command!(
+            "quorate member replace {} --by {}={},{}",
+            number,
+            number,
+            member.peer_address,
+            member.client_address
+        )
     ))
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::MutexGuard;
 use proto::raft::v1::PeerHeader;
+use remedy::{Command, Remedy, command, remedy};
 use tokio::time::Instant;
 
 use crate::log::data_dir;
@@ -98,25 +99,30 @@ impl Trouble {
     }
 
     /// What mends it.
-    pub fn remedy(&self) -> String {
+    pub fn remedy(&self) -> Remedy {
+        let recover = Remedy::from(RECOVER);
+        let replace = |member: &u64| command!("quorate member replace {}", member);
         match self {
-            Self::Wiped { member, rejoins: true, .. } => format!(
+            Self::Wiped { member, rejoins: true, .. } => remedy!(
                 "it rejoins by itself, unless `quorate health` on another member says why not; \
-                 then run `quorate member replace {member}`; {RECOVER}"
+                 then run {replace}; {recover}",
+                replace = replace(member),
+                recover
             ),
-            Self::Superseded { member } => format!(
+            Self::Superseded { member } => remedy!(
                 "start it on its newest volume; if that is lost, start it on an empty directory \
-                 and run `quorate member replace {member}`"
+                 and run {replace}",
+                replace = replace(member)
             ),
             Self::Wiped { member, rejoins: false, .. } => {
-                format!("run `quorate member replace {member}`; {RECOVER}")
+                remedy!("run {replace}; {recover}", replace = replace(member), recover)
             }
-            Self::Removed { member } => format!(
-                "stop it; to add it again, empty its directory and run `quorate member add \
-                 {member}=PEER,CLIENT`"
+            Self::Removed { member } => remedy!(
+                "stop it; to add it again, empty its directory and run {add}",
+                add = command!("quorate member add {}=PEER,CLIENT", member)
             ),
             Self::Moved { here, missing, .. } => update(here, missing),
-            Self::Fenced { old, .. } => format!(
+            Self::Fenced { old, .. } => remedy!(
                 "stop the old members {old:?}, then start them on empty directories and run \
                  `quorate member add N=PEER,CLIENT` for each; if the new group is a mistake, stop \
                  that one instead and run `quorate member unfence`"
@@ -126,15 +132,16 @@ impl Trouble {
 }
 
 /// The update of one member needs a quorum. That of several forms it first.
-fn update(here: &Member, missing: &[u64]) -> String {
-    let own = format!("{}={},{}", here.member, here.peer_address, here.client_address);
+fn update(here: &Member, missing: &[u64]) -> Remedy {
+    let Member { member, peer_address: peer, client_address: client } = here;
+    let others = Command::from_iter(missing.iter().map(|it| command!("{}=PEER,CLIENT", it)));
+    let update = command!("quorate member update {}={},{} {}", member, peer, client, [others]);
     if missing.is_empty() {
-        return format!("run `quorate member update {own}`");
+        return remedy!("run {update}", update);
     }
-    let others = String::from_iter(missing.iter().map(|it| format!(" {it}=PEER,CLIENT")));
-    format!(
-        "start the other members, and run `quorate member update {own}{others}` with the \
-         addresses at which they run"
+    remedy!(
+        "start the other members, and run {update} with the addresses at which they run",
+        update
     )
 }
 

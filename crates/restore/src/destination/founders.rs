@@ -8,6 +8,7 @@ use client::proto::{
 };
 use console::{Code, Failure, Global, Output};
 use futures::future::join_all;
+use remedy::{Command, command};
 use state::keys::memory::Memory;
 
 /// The addresses may include machines that are gone.
@@ -84,7 +85,7 @@ pub async fn existing(
         return conflict(format!(
             "group {cluster_id} exists with other members, {}: `quorate member add`, `remove` and \
              `update` change them (ALREADY_BOOTSTRAPPED)",
-            has.join(" ")
+            Command::from_iter(has).line()
         ));
     }
     for MemberAddress { member, client_address, .. } in members {
@@ -92,7 +93,8 @@ pub async fn existing(
         if told.is_ok_and(|told| told.cluster_id != cluster_id) {
             return conflict(format!(
                 "group {cluster_id} exists, but member {member} has no data of it: start it on an \
-                 empty directory and run `quorate member replace {member}` (ALREADY_BOOTSTRAPPED)"
+                 empty directory and run {} (ALREADY_BOOTSTRAPPED)",
+                command!("quorate member replace {}", member)
             ));
         }
     }
@@ -117,6 +119,6 @@ pub(crate) fn address(member: &raft::Member) -> MemberAddress {
 /// As commands take it.
 pub(crate) fn words(
     MemberAddress { member, peer_address, client_address }: &MemberAddress,
-) -> String {
-    format!("{member}={peer_address},{client_address}")
+) -> Command {
+    command!("{}={},{}", member, peer_address, client_address)
 }

@@ -9,6 +9,7 @@ use client::{ErrorKind, Operator};
 use console::{Code, Failure, Global, Output, Progress, connect_to};
 use futures::Stream;
 use futures::future::join_all;
+use remedy::Command;
 use serde::Serialize;
 use state::snapshot::DigestMismatch;
 use tokio::sync::mpsc;
@@ -128,7 +129,7 @@ impl Members {
     fn resolve(self, read: &Read, output: &Output) -> Result<Vec<MemberAddress>, Failure> {
         let Self::Listed(listed) = self else {
             let members = Vec::from_iter(read.backup.members.iter().map(founders::address));
-            let words = Vec::from_iter(members.iter().map(founders::words)).join(" ");
+            let words = Command::from_iter(members.iter().map(founders::words)).line();
             if words.is_empty() {
                 let reason = "this source names no members of Quorate: list them as N=PEER,CLIENT";
                 return Err(Failure::usage(reason));

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use backup::Location;
 use console::{Code, Failure, Global, Output, Progress, connect_to, pairs, render};
 use raft::Survivor;
+use remedy::command;
 use serde::Serialize;
 
 use super::founders::{self, Answers};
@@ -133,7 +134,10 @@ pub async fn recover(
     let (member, generation) = (shown.loss.member, shown.plan.generation);
     recovery.backup = read.beginning()?;
     record.note(generation, output).await;
-    let add = |it| format!("\n  quorate member add {}", founders::words(&founders::address(it)));
+    let add = |it| {
+        let add = command!("quorate member add {}", [founders::words(&founders::address(it))]);
+        format!("\n  {}", add.line())
+    };
     let others = String::from_iter(recovery.survivor.others.iter().map(add));
     let (cluster_id, kept) = recovery.finish(generation).map_err(|error| {
         Failure::failed(format!("{} cannot be written: {error}", dir.display()))

@@ -6,6 +6,7 @@ use crate::reasons::Reason;
 use backup::{EARLIER_MISSING, split_remedy};
 use coordinator::verdict::findings::Verdict;
 use proto::members::Backup;
+use remedy::{Remedy, command, remedy};
 use state::State;
 
 /// Beyond the interval.
@@ -26,14 +27,15 @@ pub(super) fn add(backup: &Backup, interval: Duration, verdict: &mut Verdict) {
         let ((cause, remedy), colon) =
             (split_remedy(error), if error.is_empty() { "" } else { ": " });
         let text = format!("the continuous backup to {location} {how}{colon}{cause}");
-        let remedy = format!("{}; the backup then catches up by itself", remedy.unwrap_or(REMEDY));
+        let remedy = remedy.unwrap_or(REMEDY);
+        let remedy = remedy!("{remedy}; the backup then catches up by itself");
         verdict.add(Reason::BackupLate, || (text, remedy));
     }
     let related = "a group with the same ancestor, which a restore may take for the newer one";
     for (names, whose) in [(&backup.strangers, "an unrelated group"), (&backup.rivals, related)] {
         if !names.is_empty() {
             let text = format!("{location} also holds {}, the backup of {whose}", names.join(", "));
-            let remedy = format!(
+            let remedy = remedy!(
                 "if that group runs, give it a `backup.to` of its own; then move its folder out of \
                  `continuous`. Until then, restore this group with `--timeline {timeline}`"
             );
@@ -46,7 +48,7 @@ pub(super) fn add(backup: &Backup, interval: Duration, verdict: &mut Verdict) {
 }
 
 /// `restore`: how to restore a timeline, in words that follow "stop its clients;".
-pub(super) fn add_forks(backup: &Backup, restore: impl Fn(&str) -> String, verdict: &mut Verdict) {
+pub(super) fn add_forks(backup: &Backup, restore: impl Fn(&str) -> Remedy, verdict: &mut Verdict) {
     for fork in &backup.forks {
         verdict.add(Reason::BackupForked, || {
             let text = format!(
@@ -54,10 +56,10 @@ pub(super) fn add_forks(backup: &Backup, restore: impl Fn(&str) -> String, verdi
                  timeline {}, and lacks writes that are in {fork}",
                 backup.timeline
             );
-            let remedy = format!(
-                "if these disks are the old ones, stop the group's clients; {}. Otherwise stop the \
-                 copy, and move the folder {fork} out of `continuous`",
-                restore(fork)
+            let remedy = remedy!(
+                "if these disks are the old ones, stop the group's clients; {restore}. Otherwise \
+                 stop the copy, and move the folder {fork} out of `continuous`",
+                restore = restore(fork)
             );
             (text, remedy)
         });
@@ -67,7 +69,7 @@ pub(super) fn add_forks(backup: &Backup, restore: impl Fn(&str) -> String, verdi
 pub(crate) fn add_vanished(location: &str, verdict: &mut Verdict) {
     let text =
         format!("all earlier backups were gone from {location}, and it has begun anew there");
-    let remedy = format!(
+    let remedy = remedy!(
         "if it is on a share, mount that on every member's machine; if you removed the backups \
          yourself, delete {EARLIER_MISSING} there"
     );
@@ -85,7 +87,7 @@ pub(crate) fn add_reach(state: &State, whose: &str, reach: Duration, verdict: &m
                 reach_ms / 1_000,
                 retention_ms / 1_000
             );
-            (text, format!("`quorate settings set garbage_retention_ms={reach_ms}`"))
+            (text, command!("quorate settings set garbage_retention_ms={}", reach_ms))
         });
     }
 }

@@ -3,10 +3,10 @@
 
 use backup::Fork;
 use coordinator::Core;
-use coordinator::verdict::quoted;
 use milvus_guard::advice::Restore;
 use milvus_guard::missed::Ahead;
 use milvus_guard::{Backups, Sight};
+use remedy::{Remedy, command, remedy};
 
 use super::Continuous;
 
@@ -39,25 +39,27 @@ impl Backups for Continuous {
         self.restore.clone().filter(|_| seats.len() == 1).unwrap_or_else(|| {
             let members = seats.iter().map(|seat| &seat.member);
             let members = members
-                .map(|it| format!("{}={},{}", it.member, it.peer_address, it.client_address));
+                .map(|it| command!("{}={},{}", it.member, it.peer_address, it.client_address));
             let preparation =
                 "stop the members, move their data directories aside, start them empty, and";
-            Restore { preparation: preparation.into(), target: Vec::from_iter(members).join(" ") }
+            Restore { preparation: preparation.into(), target: members.collect() }
         })
     }
 
-    fn restore_timeline(&self, core: &Core, timeline: &str) -> String {
-        let values =
-            quoted(&format!("restore.from=continuous,restore.args={{--timeline,{timeline}}}"));
+    fn restore_timeline(&self, core: &Core, timeline: &str) -> Remedy {
+        let values = format!("restore.from=continuous,restore.args={{--timeline,{timeline}}}");
+        let flag = command!("--timeline {}", timeline);
         if let Some(pod) = &core.pod {
             return pod.helm_upgrade(&values).map_or_else(
-                || format!("restore with `--timeline {}`, as {WITHOUT_HELM}", quoted(timeline)),
-                |command| format!("run {command}, which shows the plan and how to confirm it"),
+                || remedy!("restore with {flag}, as {WITHOUT_HELM}"),
+                |upgrade| {
+                    remedy!("run {upgrade}, which shows the plan and how to confirm it", upgrade)
+                },
             );
         }
         let location = self.config.to.as_ref();
         let location = location.map_or("LOCATION".into(), |it| it.absolute().to_string());
-        self.restore(core).of(&format!("{} --timeline {}", quoted(&location), quoted(timeline)))
+        self.restore(core).of(&command!("{} {}", location, [flag]))
     }
 }
 

@@ -17,7 +17,7 @@ fn advice(cluster: &Cluster) -> [String; 2] {
     let key = ItemKey::segment(load.replicas[0], SegmentId(99));
     let view = View { state: &cluster.state, term: cluster.term(), now: cluster.now };
     let item = explain_item(&view, key).unwrap();
-    [explain_load(&cluster.state, load, cluster.now).unwrap().unblock, item.unblock]
+    [explain_load(&cluster.state, load, cluster.now).unwrap().unblock.to_string(), item.unblock]
 }
 
 #[test]

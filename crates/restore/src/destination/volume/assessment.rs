@@ -94,7 +94,8 @@ pub async fn dry_run(
         start = start.and(check_outside(root, dir));
         let backups = Evidence::gather(dir, setup.backup_to.as_ref(), true).await;
         if !backups.is_empty() {
-            let (etcd, restore) = (etcd.member.clone(), backups.advice(None, &setup.flags(dir)));
+            let (etcd, restore) =
+                (etcd.member.clone(), backups.advice(None, &setup.flags(dir)).to_string());
             start = start.and(Err(Refusal::EtcdAndBackups { etcd, restore }));
         }
     }

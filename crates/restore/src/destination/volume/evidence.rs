@@ -10,6 +10,7 @@ use coordinator::clock::wall_ms;
 use coordinator::contact::last_offset_ms;
 use raft::offline::{LogBody, inspect_log};
 use raft::{Lineage, Member};
+use remedy::{Command, Remedy};
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -87,7 +88,7 @@ impl Evidence {
 
     /// How to restore the newest state, in words that follow "run". If there is an `own` directory,
     /// no stranger's backup is offered in its place.
-    pub(super) fn advice(&self, own: Option<&Path>, target: &str) -> String {
+    pub(super) fn advice(&self, own: Option<&Path>, target: &Command) -> Remedy {
         let all = self.known();
         let volume = own.and_then(Standing::of);
         let is_kin = |it: &Known| {

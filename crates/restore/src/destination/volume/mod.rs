@@ -20,6 +20,7 @@ use coordinator::machine::read_state;
 use etcd_file::{Directory, Lock, Witness};
 use raft::offline::{has_group, is_in_use, list_snapshots, read_snapshot};
 use raft::{Member, Seed};
+use remedy::{Bytes, Command, command};
 use tracing::{info, warn};
 
 pub use self::assessment::{Assessment, Contents, dry_run};
@@ -29,7 +30,6 @@ use self::evidence::Evidence;
 pub use self::evidence::LAST_BACKUP;
 pub use self::nearby::Nearby;
 pub use self::restore::restore;
-use crate::advice::quoted;
 use crate::source::etcd::draft;
 use crate::{Refusal, Request};
 
@@ -76,14 +76,12 @@ pub struct Volume {
 
 impl Setup {
     /// What makes `quorate backup restore` restore into this volume.
-    fn flags(&self, backup_dir: &Path) -> String {
-        let [root, dir] = [&*self.root, backup_dir].map(|it| quoted(&it.to_string_lossy()));
-        let mut flags = format!("--data-dir {root} --backup-dir {dir}");
-        flags.extend(
-            self.backup_to.iter().map(|to| format!(" --backup-to {}", quoted(&to.to_string()))),
-        );
-        flags.extend((self.me.member != 1).then(|| format!(" --member {}", self.me.member)));
-        flags
+    fn flags(&self, backup_dir: &Path) -> Command {
+        let [root, dir] =
+            [&*self.root, backup_dir].map(|it| Bytes(it.as_os_str().as_encoded_bytes()));
+        let to = self.backup_to.as_ref().map(|to| command!("--backup-to {}", to));
+        let member = (self.me.member != 1).then(|| command!("--member {}", self.me.member));
+        command!("--data-dir {} --backup-dir {} {} {}", [root], [dir], [to], [member])
     }
 }
 
@@ -158,12 +156,13 @@ impl Volume {
         self.check_listed()?;
         let target = self.setup.flags(&self.backup_dir);
         if !self.backups.is_empty() {
-            let restore = self.backups.advice(None, &target);
+            let restore = self.backups.advice(None, &target).to_string();
             self.check_no_current_etcd(&restore)?;
             let other = self.running_member(self.backups.newest_members());
             let other = other.ok_or(Refusal::Lost { own, restore })?;
             let member = self.setup.me.member;
-            warn!(%other, "no data, but the group still runs: `quorate member replace {member}`");
+            let replace = command!("quorate member replace {}", member);
+            warn!(%other, "no data, but the group still runs: {replace}");
             return self.make_own(&self.own, &self.etcd.witness()).map(|()| false);
         }
         if note.exists() {
@@ -208,9 +207,9 @@ impl Volume {
 
     /// What makes `quorate backup restore` restore in place of this volume's data.
     #[must_use]
-    pub fn replacing_flags(&self) -> String {
-        self.setup.flags(&self.backup_dir)
-            + if self.is_own_root() { "" } else { " --replace-volume" }
+    pub fn replacing_flags(&self) -> Command {
+        let replace = (!self.is_own_root()).then(|| command!("--replace-volume"));
+        command!("{} {}", [self.setup.flags(&self.backup_dir)], [replace])
     }
 
     /// Makes the only member of a new group, and returns the id of that.

@@ -9,11 +9,11 @@ use console::{Code, Failure, Output, Progress};
 use coordinator::replay::Held;
 use raft::Member;
 use raft::offline::has_group;
+use remedy::command;
 use serde::Serialize;
 use state::State;
 
 use super::{Setup, Volume, evidence, own_dir};
-use crate::advice::quoted;
 use crate::generation::Record;
 use crate::outlook::Outlook;
 use crate::request::Places;
@@ -92,9 +92,10 @@ impl Volume {
         if self.backups.is_empty() && self.etcd.has_member() && !self.etcd.note.exists() {
             return Err(Refusal::EtcdInTheWay(self.etcd.member.clone()));
         }
-        let source = quoted(&self.setup.request.source.to_string_lossy());
+        let source = self.setup.request.source.display();
         let target = self.setup.flags(&self.backup_dir);
-        self.check_no_current_etcd(&format!("`quorate backup restore {source} {target}`"))?;
+        let restore = command!("quorate backup restore {} {}", source, [target]);
+        self.check_no_current_etcd(&restore.to_string())?;
         self.check_listed()?;
         self.check_abandoned(self.backups.newest_members())
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use etcd_file::options::{LIMITS, counterpart, flag_of, limit};
+use remedy::command;
 use state::State;
 use state::settings::Setting;
 
@@ -65,8 +66,8 @@ impl Variables {
             let possible = highest(setting).min(*to);
             Some(if possible > present {
                 format!(
-                    "{name} is ignored, and the limit is {present}: run `quorate settings set \
-                     {ours}={possible}`"
+                    "{name} is ignored, and the limit is {present}: run {}",
+                    command!("quorate settings set {}={}", ours, possible)
                 )
             } else if *to > present {
                 format!("{name} asks for more than the highest {ours}, which is {present}")
