@@ -110,8 +110,16 @@ fn the_demo_cleans_up_after_lost_workers_and_says_whose_claims_hold() {
     dev.settled();
     let cleaners = || json(&dev.ask(&["cleaner", "list", "-o", "json"]));
     wait_for("the cleaner to be connected", || cleaners()["cleaners"][0]["streams"] == 1);
-    let channels = json(&dev.ask(&["channel", "list", "-o", "json"]));
-    let channels = channels.as_array().expect("a list");
+    let mut channels = Vec::new();
+    // A worker that registers late gets its share from the balancer.
+    wait_for("the channels to be spread evenly", || {
+        let listed = json(&dev.ask(&["channel", "list", "-o", "json"]));
+        channels.clone_from(listed.as_array().expect("a list"));
+        let watched = channels.iter().filter(|it| it["phase"] == "watched");
+        let owners = Vec::from_iter(watched.map(|it| &it["owner"]["node_name"]));
+        let share = |worker| owners.iter().filter(|it| ***it == format!("worker-{worker}")).count();
+        owners.len() == channels.len() && (1..=4).all(|it| share(it) >= channels.len() / 4)
+    });
     let lost = channels.iter().find(|it| it["owner"]["node_name"] == "worker-2").expect("one");
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let (name, owner) = (text(&lost["name"]), &lost["owner"]);

@@ -111,10 +111,10 @@ test("1,000 nodes become a heat map that can be filtered", async () => {
 });
 
 test("a password hash of Milvus is masked", async () => {
-  const key = "app/meta/root-coord/credential/users/root";
+  const key = "by-dev/meta/root-coord/credential/users/root";
   await group.put(key, '{"encrypted_password":"$2a$04$secret"}');
   const page = await visit(`keys?key=${key}`);
-  await shows(card(page, "Details"), "38 B", "masked");
+  await shows(card(page, "Details"), "38 B", "It may hold credentials");
   assert.ok(!(await page.content()).includes("$2a$"));
   await group.kv("deleterange", { key: btoa(key) });
 });

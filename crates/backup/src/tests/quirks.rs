@@ -237,6 +237,24 @@ async fn keys_come_from_the_files_of_the_aws_command_line_and_follow_them() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_region_of_a_profile_may_be_quoted_and_a_bad_one_is_blamed_on_its_source() {
+    let (bucket, home) = (Bucket::behind_s3(0, Quirks::default()), tempfile::tempdir().unwrap());
+    let file = home.path().join("config");
+    let list = async |region: &str, more: &[(&str, &str)]| {
+        fs::write(&file, format!("[default]\nregion = {region}\n")).unwrap();
+        let variables = [&KEYS[..], &[("AWS_CONFIG_FILE", file.to_str().unwrap())], more].concat();
+        let listed = bucket.at(ADDRESS, &variables).timelines().await;
+        listed.map(drop).map_err(|error| error.to_string())
+    };
+    for region in ["eu-1", "\"eu-1\"", "'eu-1'"] {
+        assert_eq!(list(region, &[]).await, Ok(()), "{region}");
+    }
+    assert!(list("eu 1", &[]).await.unwrap_err().contains("`region` of the profile"));
+    let error = list("eu-1", &[("AWS_REGION", "eu 1")]).await.unwrap_err();
+    assert!(error.contains("AWS_REGION is not"), "{error}");
+}
+
 #[tokio::test]
 async fn a_large_snapshot_goes_up_and_down_in_chunks_and_only_under_its_true_name() {
     let chunk = Bytes::from(noise(700_000));

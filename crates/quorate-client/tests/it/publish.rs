@@ -82,7 +82,7 @@ async fn a_publication_names_its_start_unless_a_commit_may_have_moved_that() {
         let sent = leader.query().published.lock().expect("no panic").clone();
         let starts = Vec::from_iter(sent.into_iter().map(|it| it.start_position));
         let directed = directive("c", 5, 5, DirectiveKind::Watch).positions;
-        let first = Some(directed).filter(|_| !has_committed);
+        let first = (!has_committed).then_some(directed);
         assert_eq!(starts, [first, Some("a".into()), Some("own".into())]);
     }
 }
