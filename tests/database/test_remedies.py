@@ -4,11 +4,12 @@ printed. Then the finding must be gone, and a search must find every row."""
 import asyncio
 from pathlib import Path
 
+import pytest
 import quorate
 
 from cluster import Cluster
 from harness.processes import Processes
-from harness.remedies import Shell, finished, printed
+from harness.remedies import NAMES, Shell, finished, printed
 from harness.waiting import until
 from words import Words, add_node, add_tenant, found, segment
 
@@ -52,7 +53,10 @@ async def test_hand_off_stalled_by_a_paused_checker(processes: Processes, work: 
         await is_mended(cluster, "hand_off_stalled", "old", "new")
 
 
-async def test_hand_off_stalled_in_a_full_group(processes: Processes, work: Path) -> None:
+@pytest.mark.parametrize("name", ["gold", *NAMES])
+async def test_hand_off_stalled_in_a_full_group(
+    name: str, processes: Processes, work: Path
+) -> None:
     """The node with room runs already, and the limit of the resource group keeps it out."""
 
     class Large(Words):
@@ -60,7 +64,7 @@ async def test_hand_off_stalled_in_a_full_group(processes: Processes, work: Path
             return quorate.Memory(4 * LARGE_BYTES, 1 << 30)
 
     async with Cluster(work).group() as cluster:
-        await serve_in_a_group_of_one(cluster)
+        await serve_in_a_group_of_one(cluster, name)
         await add_node(cluster, "b1", Large())
         new = quorate.NewSegment(segment_id=2, rows=1, memory_bytes=LARGE_BYTES, metadata=b"new")
         await cluster.operator.import_segments(1, "books_0", [new], wait=0)
@@ -85,10 +89,10 @@ async def test_collection_unreadable_by_a_paused_checker(processes: Processes, w
         await is_mended(cluster, "collection_unreadable", "old")
 
 
-async def serve_in_a_group_of_one(cluster: Cluster) -> None:
-    await cluster.cli("rg", "create", "gold", "--requests=1", "--limits=1")
+async def serve_in_a_group_of_one(cluster: Cluster, name: str) -> None:
+    await cluster.cli("rg", "create", "--requests=1", "--limits=1", "--", name)
     await add_node(cluster, "a1", Words())
     await cluster.operator.create_collection(1, "books", ["books_0"], writers=False)
     await cluster.operator.import_segments(1, "books_0", [segment(1, "old")])
-    await cluster.cli("collection", "load", "books", "--group=gold")
+    await cluster.cli("collection", "load", "books", f"--group={name}")
     await cluster.operator.wait_loaded("books", PATIENCE)

@@ -7,7 +7,7 @@ import os
 import sys
 from pathlib import Path
 
-from harness.clock import install_faketime
+from harness.clock import faketime
 from harness.go import go_build, sources
 from harness.installers import exit_on_failure, install, make_alone, run
 from harness.paths import ROOT
@@ -23,9 +23,8 @@ def client(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    install(Path(__file__), etcd, minio, seaweedfs)
+    install(Path(__file__), etcd, faketime, minio, seaweedfs)
     target = Path(sys.argv[1]).absolute()
-    install_faketime()
     client(target / "filler")
     client(target / "storm")
     if os.environ.get("LAB_ETCD"):

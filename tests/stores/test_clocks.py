@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from advised import Advised, ctl, read
+from advised import BEFORE, Advised, ctl, read
 from harness.backups import One, Three, until_backed_up
 from harness.clock import Clock
 from harness.command_line import Typed
@@ -93,6 +93,12 @@ class Watch:
             assert read(self.group.endpoints, KEY) == note.value
         return is_answered
 
+    def begin(self) -> None:
+        """The backup begins with the first write, and reaches back no further than that."""
+        self.group.start()
+        ctl(self.group.endpoints, "put", BEFORE, "kept")
+        self.until_backed_up()
+
     def until_backed_up(self) -> None:
         until_backed_up(lambda: self.group.ask("status", "-o", "json").stdout or "{}")
 
@@ -121,8 +127,7 @@ def test_a_drawn_history(
     kind: type[One | Three], seed: int, processes: Processes, work: Path
 ) -> None:
     watch, dice = Watch(kind(processes, work / "group"), work), random.Random(seed)
-    watch.group.start()
-    watch.until_backed_up()
+    watch.begin()
     for _ in range(4):
         watch.note()
         happen(watch, dice)
@@ -138,8 +143,7 @@ def test_a_drawn_history(
 def test_a_boot_with_a_wrong_clock(seconds: int, processes: Processes, work: Path) -> None:
     watch = Watch(group := One(processes, work / "group"), work)
     watch.step(seconds)
-    group.start()
-    watch.until_backed_up()
+    watch.begin()
     watch.step(-seconds)
     note = watch.note()
     watch.until_backed_up()
@@ -166,8 +170,7 @@ def test_an_offset_of_the_last_release_is_ended(
     if not (old := pytestconfig.getoption("old")):
         raise LeftOut("--old must name the program of a release")
     watch = Watch(group := Mixed(processes, work / "group", ROOT / old), work)
-    group.begin()
-    watch.until_backed_up()
+    watch.begin()
     before = watch.note()
     watch.until_backed_up()
     for seconds in (400 * DAY, -400 * DAY):

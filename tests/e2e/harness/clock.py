@@ -6,9 +6,13 @@ from harness.installers import debian, make_alone
 from harness.paths import TOOLS
 
 
+def faketime(folder: Path) -> None:
+    debian(folder, "libfaketime")
+
+
 def install_faketime() -> None:
     """At its first use, which must come before the test enters its own network."""
-    make_alone(TOOLS / "faketime", lambda folder: debian(folder, "libfaketime"), "libfaketime")
+    make_alone(TOOLS / "faketime", faketime, "libfaketime")
 
 
 class Clock:
