@@ -86,7 +86,7 @@ def test_a_limit_that_keeps_hitting_is_raised(
 
     wait_for("a finding", PATIENCE, is_reported)
     group.numbers = MEMBERS
-    counts = [group.metric(it, 'quorate_refused_calls_total{reason="limit"}') for it in MEMBERS]
+    counts = [group.metric(it, "quorate_refused_calls_total") for it in MEMBERS]
     assert sum(counts) == refused
     group.follow(group.remedy("calls_refused", says), "quorate settings set")
     group.is_mended("calls_refused")

@@ -51,7 +51,6 @@ def test_a_channel(name: str, group: Advised) -> None:
 
 
 def test_a_root_that_needs_consent(name: str, group: Advised) -> None:
-    add_milvus(group, "other")
     key = f"{name}/meta/session/id"
     assert "has no metadata" in refusal(group, "put", "--", key, "1")
     at = next(it for it in group.numbers if "milvus_needs_consent" in str(group.findings(it)))
@@ -67,8 +66,7 @@ def test_a_root_that_has_lost_keys(name: str, command: str, group: Advised) -> N
     ctl(group.endpoints, "del", "--", f"{name}/{SEGMENT}")
     group.follow(group.remedy("milvus_segments_lost"), command)
     assert bool(value_of(group, f"{name}/{SEGMENT}")) == (command == "quorate undo")
-    if command == "quorate undo":
-        group.follow(group.remedy("milvus_cleanup_off"), "quorate milvus allow-cleanup")
+    group.follow(group.remedy("milvus_cleanup_off"), "quorate milvus allow-cleanup")
     assert value_of(group, f"{name}/{PAUSE}") == ""
     group.is_mended("milvus_segments_lost")
 
@@ -91,6 +89,10 @@ def test_a_key(name: str, group: Advised) -> None:
 
 def test_a_path(name: str, processes: Processes, work: Path) -> None:
     group = One(processes, work / name)
+    if "$(" in name:
+        # For backups that is refused, as a variable that was not expanded.
+        group.arguments = [work / "kept" if it == group.backups else it for it in group.arguments]
+        group.backups = work / "kept"
     group.start()
     ctl(group.endpoints, "put", "before", "kept")
     group.order("backup", "save", "--dir", str(group.backups))
