@@ -148,10 +148,29 @@ def test_a_boot_with_a_wrong_clock(seconds: int, processes: Processes, work: Pat
     note = watch.note()
     watch.until_backed_up()
     assert KEY in group.order("events", "--since", "20s")
+    assert "the clock moved by" in group.order("events", "--notable")
     if seconds > 0:
         group.stop()
         group.start()
     assert watch.undo(note) and watch.restore(note)
+
+
+def test_files_from_the_future_push_out_no_later_one(processes: Processes, work: Path) -> None:
+    watch = Watch(group := One(processes, work / "group"), work)
+    watch.begin()
+    folder, saved = work / "files", list[Path]()
+    folder.mkdir()
+    for seconds in (365 * DAY, -365 * DAY):
+        watch.step(seconds)
+        for _ in range(3):
+            note = watch.note()
+            group.order("backup", "save", "--dir", str(folder), "--keep", "3")
+            saved += set(folder.iterdir()) - set(saved)
+            assert set(folder.iterdir()) == set(saved[-3:])
+    group.wipe()
+    group.restoring(folder).succeeds()
+    group.start()
+    assert read(group.endpoints, KEY) == f"after {note.value}"
 
 
 def test_an_idle_group_writes_nothing(processes: Processes, work: Path) -> None:
@@ -178,6 +197,10 @@ def test_an_offset_of_the_last_release_is_ended(
         watch.step(seconds)
         group.start()
         ctl(group.endpoints, "put", KEY, f"after {seconds}")
+    between = [watch.note() for _ in range(20)]
+    group.stop()
+    time.sleep(2)  # log time stands still meanwhile, so the offset shrinks
+    group.start()
     for member in group.numbers:
         group.upgrade(member)
         group.caught_up(member)
@@ -189,6 +212,7 @@ def test_an_offset_of_the_last_release_is_ended(
     watch.until_backed_up()
     assert watch.undo(after) and watch.undo(after, "--backup", watch.backups)
     # Nobody knows when the offset began, so an earlier time may be of either side of that.
-    typed = Typed(group, "undo", "--to", str(before), "--prefix", "app/", "--overwrite", "--yes")
-    typed.fails("give one of their revisions")
+    for note in (before, between[-2]):
+        back = ["--to", str(note), "--prefix", "app/", "--overwrite", "--yes"]
+        Typed(group, "undo", *back).fails("give a revision instead")
     assert watch.restore(after)

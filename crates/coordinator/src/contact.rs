@@ -22,6 +22,7 @@ use crate::leases::local_ms;
 use crate::leases::replication::call;
 use crate::view::Views;
 
+const ASK: Call = Call::TellGap(TellGap {});
 /// Below the data directory.
 const FILE: &str = "events/quorum";
 /// An election takes less, and is no outage.
@@ -138,7 +139,7 @@ impl Contact {
             let turn = Some((place.term, self.clock.local_ms() / ASK_EVERY_MS));
             let leader = place.leader.filter(|it| *it != place.member && asked != turn);
             if let Some(leader) = leader.filter(|_| self.views.now().state.level() >= TIME_OF_DAY)
-                && let Some(Answer::Gap(told)) = call(&self.raft, leader, Call::TellGap(TellGap {})).await
+                && let Some(Answer::Gap(told)) = call(&self.raft, leader, ASK).await
                 && let Some(now_ms) = told.log_time_ms
                 // This member may have become the leader meanwhile.
                 && self.raft.place().term == place.term

@@ -86,7 +86,8 @@ pub fn ambiguous(moments: impl Iterator<Item = (Revision, u64)>) -> String {
         |(revision, time_ms): (Revision, u64)| format!("{} (written {time_ms} ms)", revision.0);
     format!(
         "the group's clock was set, and has shown that time twice or skipped it. It fits moments \
-         whose keys differ, so give one of their revisions instead: {}",
+         whose keys differ, such as the revisions {}. Give a revision instead; `quorate events` \
+         lists them",
         Vec::from_iter(moments.map(one)).join(", ")
     )
 }

@@ -70,7 +70,11 @@ impl Sizes {
     #[must_use]
     pub fn warnings(&self, limit: u64) -> Vec<String> {
         let raise = self.unwritable(limit).zip(self.request_bytes(limit)).map(|(keys, bytes)| {
-            format!("{keys} cannot be written again while requests are limited to {limit} bytes: run {}", command!("quorate settings set etcd_request_max_bytes={}", bytes))
+            let set = command!("quorate settings set etcd_request_max_bytes={}", bytes);
+            format!(
+                "{keys} cannot be written again while requests are limited to {limit} bytes: run \
+                 {set}"
+            )
         });
         let never = self.unwritable(Self::REQUEST_BYTES_MAX).map(|keys| {
             format!(

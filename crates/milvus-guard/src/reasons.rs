@@ -188,7 +188,7 @@ coordinator::reasons! {
 
     VersionsMixed "milvus_versions_mixed" Note {
         meaning: "The running processes of one Milvus have different versions. That is normal \
-            during an upgrade. If it lasts, a newer process may be waiting for a newer coordinator.",
+            during an upgrade. If it lasts, a newer process may wait for a newer coordinator.",
         advice: "Finish the upgrade, or take it back. `quorate milvus processes` has the version \
             of each process.",
     }

@@ -1,6 +1,6 @@
 //! Which stored values are shown to people. Each release of Milvus puts credentials into further
-//! keys, so its values are masked unless they are known to be harmless; `decode` has the fields that
-//! are. The etcd port, imports and backups do not ask here.
+//! keys, so its values are masked unless they are known to be harmless; `decode` has the fields
+//! that are. The etcd port, imports and backups do not ask here.
 
 use state::keys::Keys;
 use state::keys::milvus::{CONFIG, root_path};

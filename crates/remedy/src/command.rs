@@ -29,8 +29,8 @@ pub enum Word {
     Words(Command),
 }
 
-/// A command from a line with single blanks, in which each `{}` is a word or a part of one. It takes
-/// whatever can be displayed, [`Bytes`], and the words of another [`Command`], in brackets:
+/// A command from a line with single blanks, in which each `{}` is a word or a part of one. It
+/// takes whatever can be displayed, [`Bytes`], and the words of another [`Command`], in brackets:
 /// `command!("quorate undo --prefix={} {}", [Bytes(prefix)], [flags])`.
 #[macro_export]
 macro_rules! command {

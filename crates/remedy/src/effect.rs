@@ -14,8 +14,9 @@ const WITHOUT_QUORUM: &str = "health, backup, bootstrap, recover, unfence, witne
 const ONLY_READING: &str = "health, status, explain, events, diff, list, show, describe, verify, \
     witness, processes, channels, collections, space, suspects, get, version, backup save";
 const IRREVERSIBLE: &str = "accept-loss, --accept-loss, allow-cleanup, milvus new, restore, \
-    recover, raise-level, undo --yes, member remove, member replace, remove-segment --yes, confirm, drop, discard, del, \
-    compact, revoke, kubectl delete, --ignore-backup, --abort, switch, helm";
+    recover, raise-level, undo --yes, member remove, member replace, remove-segment --yes, \
+    confirm, drop, discard, del, compact, revoke, kubectl delete, --ignore-backup, --abort, \
+    switch, helm";
 
 /// Where a command has to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use std::{fs, io};
 use coordinator::clock::wall_ms;
 use jiff::Timestamp;
 use raft::offline::open_snapshot;
+use state::calendar::SKEW_MS;
 
 use crate::known::GROUP_DIGITS;
 
@@ -26,7 +27,7 @@ pub fn new_name(cluster_id: &str) -> String {
 /// # Errors
 /// When the directory cannot be read or written.
 pub fn prune(dir: &Path, newest: &Path, cluster_id: &str, keep: u16) -> io::Result<Vec<String>> {
-    let mut older = list(dir, Some(cluster_id))?;
+    let mut older = by_age(dir, cluster_id)?;
     older.retain(|path| path.file_name() != newest.file_name());
     older.truncate((older.len() + 1).saturating_sub(keep.into()));
     older.iter().map(|old| fs::remove_file(old).map(|()| old.display().to_string())).collect()
@@ -37,9 +38,16 @@ pub fn prune(dir: &Path, newest: &Path, cluster_id: &str, keep: u16) -> io::Resu
 /// # Errors
 /// When the directory cannot be read or written.
 pub fn prune_surplus(dir: &Path, cluster_id: &str, keep: u16) -> io::Result<Vec<String>> {
-    let files = list(dir, Some(cluster_id))?;
+    let files = by_age(dir, cluster_id)?;
     let newest = files.iter().rfind(|file| files.len() > keep.into() && is_sound(file));
     newest.map_or(Ok(Vec::new()), |newest| prune(dir, newest, cluster_id, keep))
+}
+
+/// Oldest first. One that is dated in the future was saved before the clock was set back.
+fn by_age(dir: &Path, cluster_id: &str) -> io::Result<Vec<PathBuf>> {
+    let (mut files, now_ms) = (list(dir, Some(cluster_id))?, wall_ms());
+    files.sort_by_key(|file| parts(file).0 <= now_ms.saturating_add(SKEW_MS));
+    Ok(files)
 }
 
 /// Reads all of it.

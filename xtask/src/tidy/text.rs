@@ -125,8 +125,8 @@ fn module_name(file: &SourceFile, findings: &mut Vec<Finding>) {
     }
 }
 
-/// A name that is formatted into a command runs as code when somebody pastes it. The words of `state`
-/// are stored, and cannot change.
+/// A name that is formatted into a command runs as code when somebody pastes it. The words of
+/// `state` are stored, and cannot change.
 fn formatted_commands(file: &SourceFile, findings: &mut Vec<Finding>) {
     let is_exempt =
         ["crates/state/", "crates/cli/src/reference"].iter().any(|it| file.path.starts_with(it));

@@ -107,7 +107,7 @@ pub(crate) fn judge(package: &str, dependency: &str) -> Option<String> {
     };
     let breach = || Some(format!("{package} may not depend on {dependency}"));
     let mut below = below?.split_whitespace().map(self::package);
-    // Whoever gives advice needs it. What `state` says is stored, so it must not follow changes there.
+    // Whoever gives advice needs it. What `state` says is stored, and must never change with it.
     if dependency == "quorate-remedy" && package != "quorate-state" {
         return None;
     }

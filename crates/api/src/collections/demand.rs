@@ -223,7 +223,7 @@ fn refuse_quarantined(
         "{item} of {collection} is quarantined for another {} s, because nodes die when they load \
          it; {} has the evidence and the remedy",
         ms.div_ceil(1_000),
-        command!("quorate explain collection {}", collection.0)
+        command!("quorate explain collection id:{}", collection.0)
     );
     Err(query::refuse(ITEM_QUARANTINED, message))
 }

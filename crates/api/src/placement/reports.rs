@@ -205,8 +205,9 @@ fn target(state: &State, load: &Load, target: &Target) -> Value {
         .collect();
     let partitions: Vec<u64> = target.partitions.iter().map(|partition| partition.0).collect();
     json!({
-        "version": target.version.0, "made_ms": state.time_of_day(target.made_at), "partitions": partitions,
-        "channels": channels, "segments": segments, "segments_total": total,
+        "version": target.version.0, "made_ms": state.time_of_day(target.made_at),
+        "partitions": partitions, "channels": channels, "segments": segments,
+        "segments_total": total,
     })
 }
 

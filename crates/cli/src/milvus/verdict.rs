@@ -86,7 +86,8 @@ fn damaged(report: &Report) -> Vec<String> {
     }
     if problems.iter().any(|it| !it.can_be_rebuilt()) {
         let advice = "The files of a text match or a JSON field belong to no index that you can \
-            drop. Put them back from a copy of the storage, or from earlier versions in the bucket.";
+            drop. Put them back from a copy of the storage, or from earlier versions in the \
+            bucket.";
         parts.push(advice.into());
     }
     if report.damaged.iter().any(|it| !it.only_indexes) || !report.missing_log_segments.is_empty() {

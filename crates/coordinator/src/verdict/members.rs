@@ -7,6 +7,7 @@ use proto::raft::v1::OldMember;
 use raft::{Member, MemberWitness, PeerStatus, Rejoin};
 use remedy::{Remedy, command, remedy};
 use state::State;
+use state::calendar::SKEW_MS;
 use state::level::{SERVED, TIME_OF_DAY};
 
 use super::findings::Verdict;
@@ -20,8 +21,6 @@ use crate::clock::wall_ms;
 /// always some distance.
 const LAG_ENTRIES_MAX: u64 = 1_000;
 
-/// As much as `clock_skew` permits.
-const LOG_TIME_OFF_MS_MAX: u64 = 10_000;
 /// What a group goes without at the level of the last release.
 const LEVEL_LACKS: &str = "times are wrong after a clock was set, a search can miss rows that move \
     between shards, and a rewrite that races a compaction can double rows";
@@ -270,7 +269,7 @@ pub(super) fn log_time(core: &Core, state: &State, verdict: &mut Verdict) {
     // A follower knows only the time of the last entry.
     let of_last_entry = wall_ms().checked_signed_diff(state.now().0).map(|it| it.min(0));
     let offset_ms = core.clock.offset_ms().or(of_last_entry).unwrap_or(0);
-    if state.level() < TIME_OF_DAY && offset_ms.unsigned_abs() > LOG_TIME_OFF_MS_MAX {
+    if state.level() < TIME_OF_DAY && offset_ms.unsigned_abs() > SKEW_MS {
         let how = if offset_ms < 0 { "ahead of" } else { "behind" };
         let text = format!(
             "log time is {} s {how} the clock, so a time given to `--at`, `--to` or `--since` \

@@ -199,7 +199,7 @@ mod tests {
             &*verdict.into_findings().next().unwrap().remedy,
             "run `kubectl -n prod exec -i meta-2 -- quorate member replace 3`"
         );
-        assert!(pod(None).disk_low(3).contains("`kubectl -n prod patch pvc data-meta-3 -p '{"));
+        assert!(pod(None).disk_low(3).contains("`kubectl -n prod patch pvc data-meta-3 -p '"));
         let upgrade = "`helm upgrade -n prod mine CHART --reuse-values --set recover.survivor=2,";
         assert!(pod(Some("mine")).recovery().contains(upgrade));
     }

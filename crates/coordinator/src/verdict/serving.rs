@@ -51,7 +51,7 @@ fn failed_on_demand(state: &State, verdict: &mut Verdict) {
                 text,
                 remedy!(
                     "repair the cause, and run {load}",
-                    load = command!("quorate collection load {}", id.0)
+                    load = command!("quorate collection load id:{}", id.0)
                 ),
             )
         });
@@ -157,7 +157,7 @@ fn collection(state: &State, load: &Load, now: Timestamp, verdict: &mut Verdict)
     let explain = || {
         remedy!(
             "{explain} names the cause and its remedy",
-            explain = command!("quorate explain collection {}", id.0)
+            explain = command!("quorate explain collection id:{}", id.0)
         )
     };
     let readable = state.is_readable(load);

@@ -117,7 +117,7 @@ pub(super) fn quarantined(state: &State, now: Timestamp, verdict: &mut Verdict) 
             let then = match state.collection(*collection) {
                 Some(_) => remedy!(
                     ", then run {retry}",
-                    retry = command!("quorate collection retry {}", collection.0)
+                    retry = command!("quorate collection retry id:{}", collection.0)
                 ),
                 None => Remedy::from("; the channel is tried again after a pause"),
             };

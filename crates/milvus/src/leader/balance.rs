@@ -63,7 +63,7 @@ pub(crate) async fn arrived(host: &impl Host, collection: CollectionId) -> Statu
     let (left, id) = (moving(&host.state()), collection.0);
     let text = format!(
         "{left} segments have not moved yet; see {}",
-        command!("quorate explain collection {}", id)
+        command!("quorate explain collection id:{}", id)
     );
     refuse(UNNUMBERED, text)
 }

@@ -81,7 +81,7 @@ pub fn explain_suspect(state: &State, key: ItemKey) -> Option<LoadWait> {
     };
     let unblock = remedy!(
         "read those workers' logs and repair the cause, then run {retry}{or_replace}",
-        retry = command!("quorate collection retry {}", collection.0)
+        retry = command!("quorate collection retry id:{}", collection.0)
     );
     let what = format!("{item} is quarantined{until}, because {evidence}");
     Some(LoadWait::new(WaitCause::Quarantine, what, unblock))

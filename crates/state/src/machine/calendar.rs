@@ -19,8 +19,12 @@ use crate::tx::{ALREADY, Handled, Tx, Verdict};
 pub(crate) const CHANGES_MAX: usize = 4_096;
 /// A smaller difference comes from reading two clocks one after the other.
 pub const NOISE_MS: u64 = 10;
-/// How late a leader may notice a step, or a member note that it still runs.
+/// How late a leader may notice a step.
 const EDGE_MS: u64 = 2_000;
+/// The clocks of members may differ by so much without any of them having been set.
+pub const SKEW_MS: u64 = 10_000;
+/// How often a member notes that it still runs.
+const NOTED_EVERY_MS: u64 = 1_000;
 /// The years 2001 to 2286; other numbers of milliseconds in a text are durations.
 const TIMES_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
@@ -194,16 +198,17 @@ fn showings(spans: &[Span], time_ms: u64) -> Vec<u64> {
     for (span, next) in spans.iter().zip(following) {
         let mut end_ms = span.end_ms();
         match next {
-            // Its log time was wrong from some moment on, so a time may be of either side of that.
+            // Its log time was wrong from some moment on, by an amount that each restart changed.
             Some(next) if next.began_by == ClockChange::Inherited => {
                 if time_ms < next.start_ms() {
                     found.extend([time_ms.min(span.last), next.log_ms(time_ms)]);
+                    found.extend((next.offset_ms.unsigned_abs() > SKEW_MS).then_some(span.last));
                 }
                 continue;
             }
             // It may have run on for a moment that nobody has noted.
-            Some(next) if next.start_ms().saturating_add(EDGE_MS) < end_ms => {
-                end_ms = end_ms.saturating_add(EDGE_MS);
+            Some(next) if next.began_by == ClockChange::Restart && next.start_ms() < end_ms => {
+                end_ms = end_ms.saturating_add(NOTED_EVERY_MS.min(end_ms - next.start_ms()));
             }
             Some(_) | None => {}
         }

@@ -1,5 +1,5 @@
 //! Goal: a time of day leads to the moment at which the clock showed it, and never silently to
-//! another. Method: drawn histories of steps and restarts beside a model that remembers each moment.
+//! another. Method: drawn histories of steps and restarts beside a model of each moment.
 
 use state::calendar::ClockChange::{self, Inherited, Restart, Step};
 use state::command::{Command, Request};
@@ -61,9 +61,11 @@ fn a_time_that_was_shown_once_has_one_moment_and_any_other_includes_its_own() {
         for _ in 0..8 {
             let (began_ms, ms) = (group.clock_ms, 10_000 + dice.below(60_000));
             noted.push(group.run(ms));
-            shown.push(began_ms..=group.clock_ms + 2_000);
+            let ended_ms = group.clock_ms;
             let size = dice.pick(&[1_000, 40_000, 3_600_000, 365 * 86_400_000]).unwrap();
-            group.set(size * dice.pick(&[1, -1]).unwrap(), dice.pick(&[Step, Restart]).unwrap());
+            let cause = dice.pick(&[Step, Restart]).unwrap();
+            shown.push(began_ms..=ended_ms + if cause == Restart { 1_000 } else { 0 });
+            group.set(size * dice.pick(&[1, -1]).unwrap(), cause);
         }
         for (at, time_ms) in noted {
             assert_eq!(group.state.time_of_day(at), time_ms);
@@ -115,10 +117,24 @@ fn an_offset_from_before_the_level_puts_only_earlier_times_in_doubt() {
     let (right, right_ms) = group.run(60_000);
     group.log_ms += 400 * DAY_MS;
     let (ahead, ahead_ms) = group.run(60_000);
+    // Below the level, log time that is ahead stands still while the group is down.
+    group.clock_ms += 5_000;
     group.set(0, Inherited);
     let (later, later_ms) = group.run(60_000);
     assert_eq!(group.moments(later_ms), [later]);
-    assert!(group.moments(right_ms).contains(&right) && group.moments(ahead_ms).contains(&ahead));
+    for (at, time_ms) in [(right, right_ms), (ahead, ahead_ms)] {
+        let found = group.moments(time_ms);
+        assert!(found.first() <= Some(&at) && Some(&at) <= found.last(), "{at}: {found:?}");
+    }
+}
+
+#[test]
+fn the_skew_of_an_earlier_leader_puts_no_time_in_more_doubt_than_that() {
+    let mut group = Group::new();
+    let (at, time_ms) = group.run(60_000);
+    group.log_ms += 50;
+    group.set(0, Inherited);
+    assert_eq!(group.moments(time_ms), [at, at.plus_ms(50)]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use coordinator::history::ended::{EndedSessions, resumes};
 use milvus_guard::notes;
 use state::State;
+use state::calendar::ClockChange;
 use state::channel::ReleaseCause;
 use state::event::{Event, EventRecord};
 use state::ids::{CollectionId, NodeId};
@@ -22,6 +23,11 @@ pub(super) struct Sentence {
     pub(super) kind: &'static str,
     pub(super) rank: Rank,
     pub(super) text: String,
+}
+
+/// A restart moves the clock forward by the time that it took, and less than a second is drift.
+fn is_set(by_ms: i64, cause: ClockChange) -> bool {
+    by_ms <= -1_000 || (by_ms >= 1_000 && cause != ClockChange::Restart)
 }
 
 /// Events have only ids.
@@ -43,6 +49,9 @@ impl Names<'_> {
             Event::Query(event) => return self.of_serving(event),
             Event::LeaderStarted { member, .. } => {
                 ("leader", Rank::Warning, format!("member {} became the leader", member.0))
+            }
+            Event::ClockSet { by_ms, cause, .. } if is_set(*by_ms, *cause) => {
+                ("leader", Rank::Warning, format!("the clock moved by {:+} s", by_ms / 1_000))
             }
             Event::NodeCameUp { registration: Registration { role, name, .. }, .. } => {
                 let is_back = record.events.iter().any(|it| self.resumes(record, it) == Some(true));

@@ -118,9 +118,9 @@ errors! {
          of an undo](undo.md#limits).";
 
     "TIME_AMBIGUOUS" FailedPrecondition:
-        "The leader's clock was set, and has shown the time that you gave twice, or has skipped it.",
-        "Give one of the revisions that the message lists. `quorate diff` shows what differs between \
-         them. See [after a clock was set](history.md#after-a-clock-was-set).";
+        "The leader's clock was set, and has shown that time twice, or has skipped it.",
+        "Give a revision instead. `quorate diff` shows what differs between those that the message \
+         lists. See [after a clock was set](history.md#after-a-clock-was-set).";
 
     "PAST_GONE" OutOfRange:
         "You asked about a moment that is older than the history that this member keeps.",
