@@ -242,8 +242,10 @@ async fn the_region_of_a_profile_may_be_quoted_and_a_bad_one_is_blamed_on_its_so
     let (bucket, home) = (Bucket::behind_s3(0, Quirks::default()), tempfile::tempdir().unwrap());
     let file = home.path().join("config");
     let list = async |region: &str, more: &[(&str, &str)]| {
-        fs::write(&file, format!("[default]\nregion = {region}\n")).unwrap();
-        let variables = [&KEYS[..], &[("AWS_CONFIG_FILE", file.to_str().unwrap())], more].concat();
+        // The settings of a profile count only with its keys.
+        let keys = "aws_access_key_id = name\naws_secret_access_key = hush";
+        fs::write(&file, format!("[default]\n{keys}\nregion = {region}\n")).unwrap();
+        let variables = [&[("AWS_CONFIG_FILE", file.to_str().unwrap())], more].concat();
         let listed = bucket.at(ADDRESS, &variables).timelines().await;
         listed.map(drop).map_err(|error| error.to_string())
     };
