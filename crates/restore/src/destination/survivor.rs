@@ -74,6 +74,11 @@ struct Recovered {
     old_files: Option<String>,
 }
 
+fn line_to_add(member: &raft::Member) -> String {
+    let add = command!("quorate member add {}", [founders::words(&founders::address(member))]);
+    format!("\n  {}", add.line())
+}
+
 /// # Errors
 /// When the quorum is not lost, another member or a backup has more, or it was not confirmed.
 pub async fn recover(
@@ -134,11 +139,7 @@ pub async fn recover(
     let (member, generation) = (shown.loss.member, shown.plan.generation);
     recovery.backup = read.beginning()?;
     record.note(generation, output).await;
-    let add = |it| {
-        let add = command!("quorate member add {}", [founders::words(&founders::address(it))]);
-        format!("\n  {}", add.line())
-    };
-    let others = String::from_iter(recovery.survivor.others.iter().map(add));
+    let others = String::from_iter(recovery.survivor.others.iter().map(line_to_add));
     let (cluster_id, kept) = recovery.finish(generation).map_err(|error| {
         Failure::failed(format!("{} cannot be written: {error}", dir.display()))
     })?;
