@@ -208,7 +208,8 @@ fn showings(spans: &[Span], time_ms: u64) -> Vec<u64> {
             }
             // It may have run on for a moment that nobody has noted.
             Some(next) if next.began_by == ClockChange::Restart && next.start_ms() < end_ms => {
-                end_ms = end_ms.saturating_add(NOTED_EVERY_MS.min(end_ms - next.start_ms()));
+                end_ms =
+                    end_ms.saturating_add(NOTED_EVERY_MS.min(end_ms.abs_diff(next.start_ms())));
             }
             Some(_) | None => {}
         }
