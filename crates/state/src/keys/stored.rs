@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use super::beside::Beside;
 use super::changes::ChangeIndex;
 use super::history::{History, LeanChange, lean_size};
-use super::milvus::diary::{Note, NoteId};
+use super::milvus::diary::{Happening, Note, NoteId};
 use super::milvus::loss::Loss;
 use super::range::Found;
 use super::record::{Change, ChangeId, Entry, Lease, LeaseId};
@@ -144,7 +144,15 @@ impl Keys {
         });
         let leases = self.leases().map(|(lease, found)| format!("{lease}: {found:?}"));
         let counters = self.counters().map(|(name, it)| format!("key_counters {name:?}: {it}"));
-        let notes = self.notes.iter().map(|(id, note)| format!("notes {id:?}: {note:?}"));
+        let notes = self.notes.iter().map(move |(id, note)| {
+            let mut note = Note::clone(note);
+            if let Happening::Ended { key, session, .. } = &mut note.what
+                && let Some(masked) = mask(key, session)
+            {
+                *session = masked;
+            }
+            format!("notes {id:?}: {note:?}")
+        });
         let staged = self.reversals().map(move |(key, it)| {
             let value = it.value.map(|value| mask(key, &value).unwrap_or(value));
             format!("staged_keys {key:?}: {:?}", Reversal { value, replaces: it.replaces })

@@ -190,7 +190,10 @@ fn no_command_page_event_or_log_shows_a_planted_secret() {
     play.delete("by-dev/");
     let deleted = play.revision_now();
     play.0.must("backup save deleted");
-    check(&play, &["backup inspect deleted".into(), format!("undo {deleted}"), "health".into()]);
+    lines.pop();
+    lines.retain(|it| !it.starts_with("milvus"));
+    lines.extend(["backup inspect deleted".into(), format!("undo {deleted}")]);
+    check(&play, &lines);
     assert!(!has_secret(play.0.member(1).log().as_bytes()));
 }
 
