@@ -255,7 +255,9 @@ impl<'a> Milvus<'a> {
         // One that has registered since then was heard, even if it has not renewed yet.
         if let Some(running_ms) = hearing.and_then(|it| it.unheard_ms)
             && started_at_ms.is_none_or(|at| {
-                ago(at) > running_ms.min(silent_ms.saturating_add(MEASURED_WITHIN_MS))
+                // Log time lacks the time in which the group was down.
+                self.state.calendar().restarted_at().is_some_and(|restart| at < restart.0)
+                    || ago(at) > running_ms.min(silent_ms.saturating_add(MEASURED_WITHIN_MS))
             })
         {
             let since = span(*unheard_ms.insert(silent_ms.min(running_ms)));
