@@ -10,7 +10,7 @@ from harness.processes import Process, Processes
 
 PLACEHOLDER = re.compile(r"(?<![\w/.-])[A-Z]+(?![\w/.-])")
 # A shell that gets one of these unquoted does something else, or makes the file `ran`.
-NAMES = ["two words", "it's \"so\"", "a; touch ran", "$(touch ran)", "`touch ran`", "-x", "--yes"]
+NAMES = ["two words", 'it\'s "so"', "a; touch ran", "$(touch ran)", "`touch ran`", "-x", "--yes"]
 
 
 def commands(text: str) -> list[str]:

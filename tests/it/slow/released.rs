@@ -26,7 +26,8 @@ const FILE: &str = "saved.snap";
 const CONTINUOUS: &str = "backups/continuous";
 const EARLIER: &str = "collections are loaded";
 const END: &str = "the end";
-/// Has room for 6.4 MiB of keys, and the crowded groups have 6.7 MiB.
+/// The crowded groups have 6.7 MiB of keys. This has room for 6.4 MiB at their levels, and for
+/// 8 MiB at the level that is served.
 const SMALL_MEMORY: u64 = 64 << 20;
 
 macro_rules! archives {
@@ -259,7 +260,8 @@ impl Stored {
                 let setting = group.must("settings get member_memory_bytes").to_string();
                 setting.contains(&SMALL_MEMORY.to_string())
             });
-            let refusal = put("after", 1).unwrap_err();
+            let refusal = ["x", "y", "z"].into_iter().find_map(|key| put(key, 1 << 20).err());
+            let refusal = refusal.expect("the memory limits the keys");
             assert!(refusal.message().contains("database space exceeded"), "{refusal}");
             put("crowd/0", 1).unwrap();
         }

@@ -242,8 +242,8 @@ fn neither_a_stranger_nor_a_wrong_clock_makes_a_volume_old() {
     machine.0.must("backup save saved");
     let group = machine.0.must("status")["cluster_id"].as_str().unwrap().to_owned();
     let file = format!("backups/quorate-29990101T000000.000Z-{}.snap", &group[..8]);
-    fs::rename(machine.path("saved"), machine.path(&file)).unwrap();
     machine.0.member(1).stop();
+    fs::rename(machine.path("saved"), machine.path(&file)).unwrap();
     fs::rename(machine.path("1"), machine.path("old")).unwrap();
     machine.0.must(&format!("backup restore {file} --data-dir 1 --backup-dir backups"));
     machine.start();

@@ -32,7 +32,7 @@ fn the_commands_for_one_milvus_leave_the_other_guarded() {
     for root in ["a", "b c"] {
         delete(group, &format!("{root}/meta/datacoord-meta/"));
     }
-    shell(group, "q milvus accept-loss", 4, "--root a or --root='b c'");
+    shell(group, "q milvus accept-loss", 4, "--root a or --root 'b c'");
     shell(group, "q milvus allow-cleanup", 4, "--root");
     let refusal = run(group, "b c", 1).refusal();
     shell(group, &printed(&refusal, "milvus accept-loss"), 0, "");
