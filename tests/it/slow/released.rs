@@ -250,9 +250,9 @@ impl Stored {
     fn takes_writes(&self, group: &mut Group) {
         group.must("channel add --collection 1 after");
         let mut kv = KvClient::new(etcd(group));
-        let mut put = |key: &'static str, bytes| {
+        let mut put = |key: &str, bytes| {
             let value = vec![7; bytes].into();
-            let asked = pb::PutRequest { key: key.into(), value, ..Default::default() };
+            let asked = pb::PutRequest { key: key.to_owned().into(), value, ..Default::default() };
             group.runtime.block_on(kv.put(asked))
         };
         if self.is_crowded {
@@ -260,7 +260,7 @@ impl Stored {
                 let setting = group.must("settings get member_memory_bytes").to_string();
                 setting.contains(&SMALL_MEMORY.to_string())
             });
-            let refusal = ["x", "y", "z"].into_iter().find_map(|key| put(key, 1 << 20).err());
+            let refusal = (0..64).find_map(|it| put(&format!("more/{it}"), 32 << 10).err());
             let refusal = refusal.expect("the memory limits the keys");
             assert!(refusal.message().contains("database space exceeded"), "{refusal}");
             put("crowd/0", 1).unwrap();
