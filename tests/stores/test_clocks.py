@@ -168,7 +168,7 @@ def test_files_from_the_future_push_out_no_later_one(processes: Processes, work:
             saved += set(folder.iterdir()) - set(saved)
             assert set(folder.iterdir()) == set(saved[-3:])
     group.wipe()
-    group.restoring(folder).succeeds()
+    group.restoring(saved[-1]).succeeds()
     group.start()
     assert read(group.endpoints, KEY) == f"after {note.value}"
 
