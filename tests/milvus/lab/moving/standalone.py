@@ -112,8 +112,7 @@ class OneMachine:
             shutil.rmtree(self.group.volume / "member.stale", ignore_errors=True)
         require(files and all(it.exists() for it in files), "Milvus has deleted files")
         self.group.start()
-        self.milvus.start()
-        require(wait_for("rows after the slip", 120, survey) == owed, "rows were lost")
+        self.start_milvus("after the slip", owed)
 
     def next_backup(self) -> Path:
         def listed() -> set[Path]:
