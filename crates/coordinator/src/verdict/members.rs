@@ -84,21 +84,17 @@ pub fn judge(seats: &[PeerStatus], answers: &Answers, verdict: &mut Verdict) {
             add = command!("quorate member add {}={},{}", member, peer_address, client_address),
             remove = command!("quorate member remove {}", member)
         );
-        needing_quorum(
-            Reason::Learner,
-            format!("member {member} does not vote yet"),
-            remedy,
-            verdict,
-        );
+        let text = format!("member {member} does not vote yet");
+        verdict.add(Reason::Learner, || (text, remedy));
     }
     if seats.iter().filter(|seat| seat.voter).count() == 2 && rejoins.is_empty() {
         let text = "two members vote: the loss of either stops all writes";
         let remedy = "start a third and run `quorate member add N=PEER,CLIENT`";
-        needing_quorum(Reason::TwoVoters, text.into(), remedy.into(), verdict);
+        verdict.add(Reason::TwoVoters, || (text, remedy));
     }
 }
 
-/// Adds a finding whose remedy works only in a group that has a quorum.
+/// For advice that needs a quorum even where it names no command, such as to wait.
 fn needing_quorum(reason: Reason, text: String, remedy: Remedy, verdict: &mut Verdict) {
     let remedy = if quorum::is_missing(verdict) { quorum::COMES_FIRST.into() } else { remedy };
     verdict.add(reason, || (text, remedy));
@@ -260,7 +256,7 @@ pub(super) fn level(state: &State, answers: &Answers, verdict: &mut Verdict) {
             "once you will not roll back any more, run {raise}",
             raise = command!("quorate member raise-level {}", known)
         );
-        needing_quorum(Reason::LevelCanRise, text, remedy, verdict);
+        verdict.add(Reason::LevelCanRise, || (text, remedy));
     }
 }
 
