@@ -24,6 +24,9 @@ pub(crate) fn says(group: &Group, line: &str, code: i32, words: &str) -> String 
     let answer = ask(group, line);
     let text = String::from_utf8([answer.stdout, answer.stderr].concat()).unwrap();
     assert!(answer.status.code() == Some(code) && text.contains(words), "{line}: {text}");
+    let mut numbers = text.split(" ms").map(|it| it.rsplit(' ').next().unwrap_or_default());
+    let is_time = |it: &str| it.len() == 13 && it.parse::<u64>().is_ok();
+    assert!(!numbers.any(is_time), "{line} shows a time as a number: {text}");
     text
 }
 

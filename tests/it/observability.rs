@@ -221,7 +221,7 @@ async fn a_load_that_is_stuck_says_why() {
     let large = v1::SegmentSpec { bytes: 2 << 30, ..segment(41, "ch_4v0") };
     let put = v1::SegmentChange { collection_id: 4, put: vec![large], ..Default::default() };
     query.put(vec![Change::Segments(put)]).await.unwrap();
-    waits(&query, 4, "needs 2147483648 bytes").await;
+    waits(&query, 4, "needs 2 GiB").await;
     node.change(|behaviour| behaviour.idle = true);
     set(&group, "item_loads_per_node_max", "1").await;
     query.load(5, 1).await.unwrap();

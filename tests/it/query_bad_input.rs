@@ -236,14 +236,14 @@ async fn a_load_that_nobody_can_take_tells_numbers() {
     query.put(vec![put(vec![large])]).await.unwrap();
     let progress = wait_for("it is told why the next target is not reached", || async {
         let progress = query.progress(1).await;
-        progress.waiting_for.contains("needs 5000000 bytes").then_some(progress)
+        progress.waiting_for.contains("needs 4.76 MiB").then_some(progress)
     })
     .await;
     assert!(
-        progress.waiting_for.contains("no node has more than 90000 bytes free"),
+        progress.waiting_for.contains("no node has more than 87.89 KiB free"),
         "{progress:?}"
     );
-    assert!(progress.unblocked_by.contains("5000000 bytes free"), "{progress:?}");
+    assert!(progress.unblocked_by.contains("4.76 MiB free"), "{progress:?}");
     assert!(progress.readable, "what was served is served: {progress:?}");
     let _b = QueryNode::start(&group, "b").await;
     wait_for("a larger node takes it", || async {

@@ -26,7 +26,7 @@ impl Dated for u64 {
 
 impl Dated for String {
     fn date(&mut self, calendar: &Calendar) {
-        *self = calendar.in_text(self);
+        *self = coordinator::dated::sentence(calendar, self);
     }
 }
 

@@ -7,6 +7,7 @@ use coordinator::history::Recorded;
 use planner::{ItemCandidate, ItemExplanation};
 use proto::v1;
 use proto::v1::explain_request::What;
+use state::Size;
 use state::State;
 use state::decision::Cause;
 use state::epoch::{Revision, Term};
@@ -255,10 +256,10 @@ impl Asked<'_> {
         let Some(node) = state.live_id(id) else {
             return v1::ExplainResponse { summary: format!("{id} is gone"), ..Default::default() };
         };
-        let (held, beside) = (state.held_bytes(id), state.overhead_bytes(id));
+        let (held, beside) = (Size(state.held_bytes(id)), Size(state.overhead_bytes(id)));
         let usable = state.usable_bytes(id).map_or_else(
             || String::from("it never said what it can hold"),
-            |usable| format!("it may be filled to {usable} bytes"),
+            |usable| format!("it may be filled to {}", Size(usable)),
         );
         let (waits, unblocked_by) = match (state.may_join(node), state.group_of(id)) {
             (false, _) if state.is_frozen(&node.registration.name) => {
@@ -282,7 +283,7 @@ impl Asked<'_> {
             summary: format!("{} ({id}) is in {group}; {usable}", node.registration.name),
             waits: waits.to_owned(),
             unblocked_by: unblocked_by.to_owned(),
-            lines: [format!("its items take {held} bytes, {beside} bytes are used beside them")]
+            lines: [format!("its items take {held}, and {beside} are used beside them")]
                 .into_iter()
                 .chain(reports(state, id))
                 .chain(self.door_lines(|_, on| on == id))
@@ -314,10 +315,13 @@ fn reports(state: &State, node: NodeId) -> Vec<String> {
     if let Some((usage, capacity)) = state.usage(node).zip(state.capacity(node)) {
         let (used, at) = (usage.used, usage.at);
         let percent = used.saturating_mul(100) / capacity.bytes.max(1);
-        lines.push(format!("{node} reported {used} bytes in use ({percent} %) at {at}"));
+        lines.push(format!("{node} reported {} in use ({percent} %) at {at}", Size(used)));
     }
     if let Some(bytes @ 1..) = state.trend(node).map(|trend| trend.retained) {
-        lines.push(format!("{bytes} bytes did not come free after releases; balancing omits them"));
+        lines.push(format!(
+            "{} did not come free after releases; balancing omits them",
+            Size(bytes)
+        ));
     }
     if let all @ 1.. = state.total_load() {
         let own = state.placed_loads().filter(|(on, _)| *on == node).map(|it| u128::from(it.1));

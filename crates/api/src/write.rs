@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use coordinator::dated;
 use coordinator::leader::LeaderTerm;
 use coordinator::view::Views;
 use coordinator::{Core, NotLeading};
@@ -167,7 +168,7 @@ fn receipt(outcome: Outcome, index: u64, views: &Views) -> Result<v1::WriteRecei
             let events = &accepted.record.events;
             let calendar = views.now().state.calendar();
             receipt.events =
-                pages::lines(events.iter().map(|it| calendar.in_text(&it.to_string())));
+                pages::lines(events.iter().map(|it| dated::sentence(&calendar, &it.to_string())));
             let is_reason =
                 |it: &Event| matches!(it, Event::Balance(BalanceEvent::ReasonGiven { .. }));
             receipt.reason_recorded = Some(events.iter().any(is_reason));

@@ -1,6 +1,7 @@
 //! All timelines at a location, and which of them a restore means.
 
 use futures::{FutureExt, StreamExt};
+use input::moments::time;
 
 use crate::error::{Error, split_remedy};
 use crate::reader::Until;
@@ -107,7 +108,7 @@ fn only<'a>(
         } else {
             String::new()
         };
-        format!("{name} (last write {} ms{descent})", it.written_ms())
+        format!("{name} (last write {}{descent})", time(it.written_ms()))
     };
     match found.as_slice() {
         [] => Err(Error::OutOfReach(if_none.to_owned())),

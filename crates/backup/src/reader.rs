@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::Read;
 
 use futures::TryStreamExt;
+use input::moments::time;
 use raft::{AppliedEntry, EntryMeta};
 
 use crate::error::Error;
@@ -233,8 +234,8 @@ impl Reader {
         let name = &self.timeline.name;
         Err(match self.timeline.snapshots.first().filter(|_| self.found.damage.is_empty()) {
             Some(oldest) => Error::OutOfReach(format!(
-                "timeline {name} reaches back only to {} ms",
-                oldest.day_ms
+                "timeline {name} reaches back only to {}",
+                time(oldest.day_ms)
             )),
             None => Error::Damaged(format!(
                 "timeline {name} has no sound snapshot to begin with; {}",
@@ -337,9 +338,9 @@ impl Reader {
     fn note_break(&mut self, at: Point) {
         let mut lines = Vec::from_iter(self.obstacles(at));
         lines.push(format!(
-            "the log is missing after entry {} of {} ms",
+            "the log is missing after entry {} of {}",
             at.index,
-            self.timeline.time_of_day(at)
+            time(self.timeline.time_of_day(at))
         ));
         self.found.damage.extend(lines);
     }

@@ -311,7 +311,7 @@ async fn describe(
             ("status", format!("{}, {} %", status(load.status()), load.percent)),
             ("readable", yes(load.readable)),
             ("on demand", if load.on_demand { yes(true) } else { String::new() }),
-            ("last decision", render::moments(&load.demand_decision)),
+            ("last decision", load.demand_decision.clone()),
             ("waits for", load.waiting_for.clone()),
             ("unblocked by", load.unblocked_by.clone()),
             ("last failure", load.failure.clone()),
@@ -386,7 +386,7 @@ async fn progress(
                 status(load.status()).to_owned(),
                 load.percent.to_string(),
                 yes(load.readable),
-                render::moments(waits),
+                waits.to_owned(),
             ];
             table.add_row(row.into_iter().chain(name.map(|name| name.escape_debug().to_string())));
         }

@@ -241,7 +241,7 @@ fn forecast_text(forecast: &Forecast) -> String {
         for stay in &forecast.stays {
             table.add_row([
                 stay.channel.clone(),
-                render::moments(&stay.waiting_for),
+                stay.waiting_for.clone(),
                 render::time(stay.waiting_until_ms),
                 stay.unblocked_by.clone(),
             ]);

@@ -287,7 +287,7 @@ fn audited(record: &EventRecord) -> String {
     };
     let changes = record.changes.iter().map(|change| {
         let was = change.was.as_deref().unwrap_or("(no longer kept)");
-        render::moments(&format!("{}: {was} -> {}", change.what, change.now))
+        format!("{}: {was} -> {}", change.what, change.now)
     });
     let mut lines: Vec<String> = changes.collect();
     if lines.is_empty() {

@@ -139,7 +139,7 @@ fn text(explained: &Explained) -> String {
                 candidate.node_id.to_string(),
                 candidate.node_name.clone(),
                 candidate.count.to_string(),
-                render::moments(&candidate.refused_because),
+                candidate.refused_because.clone(),
             ]);
         }
         parts.push(table.to_string());
@@ -150,8 +150,8 @@ fn text(explained: &Explained) -> String {
             table.add_row([
                 step.revision.to_string(),
                 render::time(step.at_ms),
-                render::moments(&step.event),
-                render::moments(&step.caused_by),
+                step.event.clone(),
+                step.caused_by.clone(),
                 step.actor.clone(),
             ]);
         }

@@ -6,13 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::Args;
 use client::Operator;
 use client::proto::explain_request::What;
+use client::proto::find_moment_request::Fit;
 use client::proto::{ExplainItem, ExplainRequest, ExplainResponse, ListNodesRequest};
+use console::Code;
 use console::{Failure, Global, Moment, Output, connect, pairs, parse, render, table};
 use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
 use crate::labels::Labels;
 use crate::names::Names;
+
+use crate::past::look_up;
 
 /// Arguments of `explain segment`.
 #[derive(Debug, Args)]
@@ -141,7 +145,13 @@ pub(crate) async fn run(
     let revision = match at {
         None => 0,
         Some(Moment::Revision(revision)) => revision,
-        Some(moment) => crate::past::find(&operator, moment).await?.revision,
+        Some(moment) => match look_up(&operator, moment, Fit::Only).await {
+            Ok(found) => found.moment.unwrap_or_default().revision,
+            Err(error) if error.reason() == Some("PAST_GONE") => {
+                return Err(Failure::new(Code::NotFound, error.to_string()));
+            }
+            Err(error) => return Err(error.into()),
+        },
     };
     let request = ExplainRequest { read: global.read(), revision, what: Some(what) };
     let answer = operator.explain(request).await?;
@@ -242,8 +252,8 @@ fn text(answer: &ExplainResponse) -> String {
             steps.add_row([
                 step.revision.to_string(),
                 render::time(step.at_ms),
-                render::moments(&step.event),
-                render::moments(&step.caused_by),
+                step.event.clone(),
+                step.caused_by.clone(),
                 step.actor.clone(),
             ]);
         }
@@ -260,7 +270,7 @@ fn text(answer: &ExplainResponse) -> String {
                 one.own_items.to_string(),
                 one.fullness.to_string(),
                 if one.has_gain { one.gain.to_string() } else { String::new() },
-                render::moments(&one.refused_because),
+                one.refused_because.clone(),
             ]);
         }
         parts.push(nodes.to_string());

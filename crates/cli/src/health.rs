@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use client::{Operator, proto};
-use console::{Code, Failure, Global, Output, connect, render};
+use console::{Code, Failure, Global, Output, connect};
 use serde::Serialize;
 
 use crate::{milvus, spokesman};
@@ -250,7 +250,7 @@ impl Verdict {
         let lines = told.iter().map(|Finding { severity, text, remedy, .. }| {
             format!("{}: {text}\n  remedy: {remedy}", <&str>::from(*severity))
         });
-        render::moments(&head.into_iter().chain(lines).collect::<Vec<_>>().join("\n"))
+        head.into_iter().chain(lines).collect::<Vec<_>>().join("\n")
     }
 
     /// Fails with the gravest finding; with a warning only if `counts` accepts its reason.

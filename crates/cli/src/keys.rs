@@ -77,7 +77,7 @@ fn typed(text: &str) -> Vec<u8> {
 }
 
 fn fields(decoded: &DecodedValue) -> impl Iterator<Item = (&str, String)> {
-    decoded.fields.iter().map(|it| (&*it.name, render::moments(&it.value)))
+    decoded.fields.iter().map(|it| (&*it.name, input::moments::field(&it.value)))
 }
 
 async fn list(asked: ListKeysRequest, global: &Global, output: &Output) -> Result<(), Failure> {

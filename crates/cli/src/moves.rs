@@ -296,7 +296,7 @@ async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(
         for pin in &pins {
             let waits = match pin.waiting_for.as_str() {
                 "" => String::new(),
-                why => format!("\nwaits: {}", render::moments(why)),
+                why => format!("\nwaits: {why}"),
             };
             let of = collections.name(pin.collection_id).map(|name| format!(" of {name}"));
             table.add_row([

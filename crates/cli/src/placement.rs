@@ -116,7 +116,7 @@ pub(crate) async fn balance(
                     ("since", render::time(status.since_ms)),
                     ("until", render::time(status.until_ms)),
                     ("held by old nodes", held.join(", ")),
-                    ("waits", render::moments(&status.waiting.join("\n"))),
+                    ("waits", status.waiting.join("\n")),
                 ])
             });
         }
@@ -162,7 +162,7 @@ pub(crate) async fn checker(
                         one.name.clone(),
                         on.to_owned(),
                         one.about.clone(),
-                        render::moments(&one.waiting.join("\n")),
+                        one.waiting.join("\n"),
                     ]);
                 }
                 table.to_string()

@@ -187,7 +187,7 @@ impl Receipt {
             "accepted" => vec![format!("accepted at revision {}", self.revision)],
             _ => vec![format!("no change needed at revision {}", self.revision)],
         };
-        lines.extend(self.events.iter().map(|event| format!("  {}", render::moments(event))));
+        lines.extend(self.events.iter().map(|event| format!("  {event}")));
         lines.join("\n")
     }
 }

@@ -150,7 +150,7 @@ impl Cluster {
         for it in self.overview.incidents.iter().filter(|it| it.until_ms.is_none()) {
             text += &format!("\n  down since {}: {}", render::time(it.from_ms), it.name);
             let told = [&it.effect, &it.next].into_iter().filter(|it| !it.is_empty());
-            text.extend(told.map(|it| format!("\n    {}", render::moments(it))));
+            text.extend(told.map(|it| format!("\n    {it}")));
         }
         text
     }
@@ -280,7 +280,7 @@ fn text(shown: &Shown, clusters: &[Cluster], is_past: bool) -> String {
             table.add_row([
                 decision.revision.to_string(),
                 render::time(decision.at_ms),
-                render::moments(&decision.text),
+                decision.text.clone(),
             ]);
         }
         parts.push(table.to_string());

@@ -2,7 +2,7 @@
 
 use client::{Endpoints, ErrorKind, Operator, Options};
 
-use crate::{Code, Failure, Global, render};
+use crate::{Code, Failure, Global};
 
 /// Connects lazily: nothing is sent before the first call.
 pub fn connect(global: &Global) -> Result<Operator, Failure> {
@@ -44,6 +44,6 @@ impl From<client::Error> for Failure {
             ErrorKind::Other if error.is_denied() => Code::Denied,
             ErrorKind::Other => Code::Failed,
         };
-        Self::new(code, render::moments(&error.to_string()))
+        Self::new(code, error.to_string())
     }
 }

@@ -49,7 +49,7 @@ impl From<std::convert::Infallible> for Failure {
 
 impl Failure {
     pub fn new(code: Code, reason: impl Into<String>) -> Self {
-        let reason = crate::render::moments(&reason.into());
+        let reason: String = reason.into();
         let one_line: Vec<&str> = reason.split_whitespace().collect();
         Self::Because(code, one_line.join(" "))
     }

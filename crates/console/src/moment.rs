@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::parse::{duration, revision};
 use crate::time::{self, Unread};
-use input::moments::MOMENTS_MS;
 
 const ALLOWED: &str = "must be a revision, a time with its zone such as 2026-03-01T14:30:00Z, or \
                        how long ago, such as 10m or \"10 minutes ago\"";
@@ -33,8 +32,7 @@ impl FromStr for Moment {
             return Ok(Self::Revision(revision));
         }
         // So a member's log writes times, and nobody means an age of decades.
-        let logged = text.strip_suffix("ms").and_then(|number| number.trim_end().parse().ok());
-        if let Some(ms) = logged.filter(|ms| MOMENTS_MS.contains(ms)) {
+        if let Some(ms) = input::moments::parse(text) {
             return Ok(Self::Time(ms));
         }
         match time::parse(text) {

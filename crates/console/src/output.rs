@@ -32,7 +32,7 @@ impl Output {
         people: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
         if !self.json() {
-            return self.text(&crate::render::moments(&people(value)));
+            return self.text(&people(value));
         }
         if self.text_ids {
             return self.text(&format!("{:#}", with_text_ids(serde_json::to_value(value))?));
@@ -47,7 +47,7 @@ impl Output {
         people: impl FnOnce(&T) -> String,
     ) -> Result<(), Failure> {
         if !self.json() {
-            return self.text(&crate::render::moments(&people(value)));
+            return self.text(&people(value));
         }
         self.json_line(&serde_json::to_string(value).map_err(unwritable)?)
     }

@@ -2,7 +2,7 @@
 
 use client::proto::{ChannelPhase, MemberState, NodeStatus, Role};
 use comfy_table::Table;
-pub use input::moments::{moments, time};
+pub use input::moments::time;
 
 /// The bits of a revision below its generation.
 pub(crate) const REVISION_COUNT_BITS: u32 = 48;
@@ -83,20 +83,5 @@ pub fn member_state(value: i32) -> &'static str {
         Ok(MemberState::Waiting) => "waiting",
         Ok(MemberState::Suspect) => "suspect",
         Ok(MemberState::Unspecified) | Err(_) => "unknown",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::moments;
-
-    #[test]
-    fn ends_are_told_as_times() {
-        let told = moments("to stay on q until 1700000000000 ms -> on");
-        assert_eq!(told, "to stay on q until 2023-11-14T22:13:20.000Z -> on");
-        assert_eq!(moments("a\n(1700000000000 ms)"), "a\n(2023-11-14T22:13:20.000Z)");
-        for same in ["on", "for 5000 ms", "paused by \"x until y\"", ""] {
-            assert_eq!(moments(same), same);
-        }
     }
 }

@@ -26,7 +26,7 @@ pub fn not_for(refusal: &'static str, operator: Operator) -> Operator {
 pub fn say(what: &str) {
     // A spinner may be on this line.
     let clear = if std::io::stderr().is_terminal() { "\r\x1b[K" } else { "" };
-    let what = crate::render::moments(&input::visible(what));
+    let what = input::visible(what);
     crate::stream::say(&format!("{clear}quorate: still waiting: {what}"));
 }
 

@@ -55,10 +55,7 @@ impl Clock {
             // Members of the last release go by this rule, and record no time of day.
             _ if state.level() < level::TIME_OF_DAY => (wall_ms(), Some(ClockChange::Inherited)),
             Some(counted) => (counted.0, None),
-            None => {
-                let run_ms = stopped_at.map_or(0, |at| at.plus_ms(self.local_ms()).0);
-                (run_ms, Some(ClockChange::Restart))
-            }
+            None => (stopped_at.map_or(0, |at| at.0), Some(ClockChange::Restart)),
         };
         // The change of the clock must not count for the last entry before it.
         self.count_from(Timestamp(now_ms).max(state.now().plus_ms(1)));

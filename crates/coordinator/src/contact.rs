@@ -13,6 +13,7 @@ use proto::members::from_member::Answer;
 use proto::members::to_member::Call;
 use proto::members::{self, TellGap};
 use raft::Leadership;
+use state::calendar::NOTED_EVERY_MS;
 use state::epoch::Timestamp;
 use state::level::TIME_OF_DAY;
 use tokio::time::sleep;
@@ -28,8 +29,6 @@ const FILE: &str = "events/quorum";
 /// An election takes less, and is no outage.
 pub(crate) const OUTAGE_MS: u64 = 3_000;
 pub(crate) const LOOK_MS: u64 = 250;
-/// How often the time is put into the file, which is how a restarted member knows.
-const KEEP_MS: u64 = 1_000;
 /// With so much between two looks, this process has stood still.
 const STANDSTILL_MS: u64 = 1_000;
 /// How often a follower asks for the log time, since its machine may have been paused.
@@ -84,7 +83,8 @@ impl Contact {
         let kept = Kept::read(&file);
         let ago_ms = kept.and_then(|it| wall_ms().checked_sub(it.wall_ms));
         let last_ms = local_ms(&clock);
-        let had_until_ms = ago_ms.map(|ago| last_ms.saturating_sub(ago.saturating_sub(KEEP_MS)));
+        let had_until_ms =
+            ago_ms.map(|ago| last_ms.saturating_sub(ago.saturating_sub(NOTED_EVERY_MS)));
         let looks = Mutex::new(Looks { had_until_ms, last_ms, ..Looks::default() });
         Self { raft, clock, quorum_fresh, views, file, kept, looks }
     }
@@ -172,7 +172,7 @@ impl Contact {
         };
         let write = async {
             loop {
-                sleep(Duration::from_millis(KEEP_MS)).await;
+                sleep(Duration::from_millis(NOTED_EVERY_MS)).await;
                 let now_ms = self.look();
                 let bytes = Kept { wall_ms: wall_ms(), log_times: self.log_times() }.bytes();
                 if self.looks.lock().had_until_ms > Some(now_ms) {

@@ -7,6 +7,7 @@ pub mod ancestry;
 pub mod clock;
 pub mod contact;
 mod context;
+pub mod dated;
 pub mod door;
 pub mod forward;
 pub mod history;

@@ -4,6 +4,7 @@
 mod beside;
 pub(crate) mod room;
 
+use input::moments::time;
 use raft::{EntryMeta, Fault, Lineage, Replay, RestoreError, SectionReader, Seed};
 use state::State;
 use state::epoch::{Revision, Timestamp};
@@ -82,8 +83,9 @@ pub fn seed(state: State, generation: u16, replaced: Vec<String>) -> Option<Seed
 /// that.
 #[must_use]
 pub fn ambiguous(moments: impl Iterator<Item = (Revision, u64)>) -> String {
-    let one =
-        |(revision, time_ms): (Revision, u64)| format!("{} (written {time_ms} ms)", revision.0);
+    let one = |(revision, time_ms): (Revision, u64)| {
+        format!("{} (written {})", revision.0, time(time_ms))
+    };
     format!(
         "the group's clock was set, and has shown that time twice or skipped it. It fits moments \
          whose keys differ, such as the revisions {}. Give a revision instead; `quorate events` \

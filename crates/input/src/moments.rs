@@ -1,8 +1,11 @@
-//! The log's times as people read them.
+//! Times of day as people read them.
 
 use std::ops::Range;
 
 use jiff::Timestamp;
+
+/// The years 2001 to 2286; other numbers of milliseconds are durations.
+const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
 
 /// Milliseconds since 1970 as RFC 3339; empty for 0.
 #[must_use]
@@ -14,27 +17,14 @@ pub fn time(ms: u64) -> String {
     timestamp.map_or_else(|| format!("{ms} ms"), |timestamp| format!("{timestamp:.3}"))
 }
 
-/// The years 2001 to 2286; other numbers of milliseconds are durations.
-pub const MOMENTS_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
-
-/// A line of the history with the moments it names as times: `until 1700000000000 ms`.
+/// The milliseconds of a value that is a time and nothing else: `1700000000000 ms`.
 #[must_use]
-pub fn moments(line: &str) -> String {
-    // A command in backquotes has to stay as it is.
-    let parts = line.split('`').zip([true, false].into_iter().cycle());
-    let parts = parts.map(|(part, is_text)| if is_text { in_text(part) } else { part.to_owned() });
-    Vec::from_iter(parts).join("`")
+pub fn parse(value: &str) -> Option<u64> {
+    value.strip_suffix("ms")?.trim_end().parse().ok().filter(|ms| MOMENTS_MS.contains(ms))
 }
 
-fn in_text(line: &str) -> String {
-    let mut out = String::with_capacity(line.len());
-    for piece in line.split_inclusive(" ms") {
-        let moment = piece.strip_suffix(" ms").and_then(|piece| {
-            let before = piece.trim_end_matches(|char: char| char.is_ascii_digit());
-            let ms = piece.strip_prefix(before)?.parse().ok()?;
-            MOMENTS_MS.contains(&ms).then(|| format!("{before}{}", time(ms)))
-        });
-        out.push_str(moment.as_deref().unwrap_or(piece));
-    }
-    out
+/// A field of a decoded key for people: as it is, unless all of it is a time.
+#[must_use]
+pub fn field(value: &str) -> String {
+    parse(value).map_or_else(|| value.to_owned(), time)
 }

@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 
 use backup::files::Files;
+use input::moments;
 
 use crate::catalogue::Catalogue;
 use crate::listing::{Listing, Stored};
@@ -92,7 +93,7 @@ pub(crate) async fn of_files(
     catalogue: &Catalogue,
     then: Then,
 ) -> Result<Option<String>, backup::Error> {
-    let end = format!("the keys end at {} ms", then.clock_ms);
+    let end = format!("the keys end at {}", moments::time(then.clock_ms));
     let id_ms = |id: i64| u64::try_from(id >> LOGICAL_BITS).unwrap_or(0);
     let ids_end_ms = catalogue.id_clock_ms.max(id_ms(catalogue.newest_id) + IDS_AHEAD_MS);
     for Stored { place, stored_ms, .. } in unknown {
@@ -113,14 +114,20 @@ pub(crate) async fn of_files(
         };
         if let Some(row_ms) = time(LAST_ROW_AT).filter(|ms| *ms > then.clock_ms) {
             let what = if place.kind == Kind::Delete { "deletes" } else { "rows" };
-            return Ok(Some(format!("{end}, but {place} has {what} from {row_ms} ms")));
+            return Ok(Some(format!(
+                "{end}, but {place} has {what} from {}",
+                moments::time(row_ms)
+            )));
         }
         // What Milvus had begun can take any time to finish.
         let is_expected = catalogue.segments.contains_key(&place.segment)
             || catalogue.expected.iter().any(|ids| ids.contains(&place.segment));
         let written_ms = time(CREATED_AT).unwrap_or(*stored_ms);
         if !is_expected && written_ms > then.limit_ms() {
-            return Ok(Some(format!("{end}, but {place} was written at {written_ms} ms")));
+            return Ok(Some(format!(
+                "{end}, but {place} was written at {}",
+                moments::time(written_ms)
+            )));
         }
     }
     Ok(None)

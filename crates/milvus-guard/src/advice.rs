@@ -1,6 +1,7 @@
 //! The words for a Milvus that is held or paused, with the whole command that ends that. `health`
 //! and the refusal in Milvus' own log say the same.
 
+use input::moments::time;
 use remedy::{Bytes, Command, Remedy, command, remedy};
 use state::keys::Keys;
 use state::keys::milvus::{QUEUE_TYPE, root_path};
@@ -130,8 +131,8 @@ pub(crate) fn older_than_files(
     let storage = storage.as_deref().unwrap_or("STORAGE");
     Finding {
         text: format!(
-            "Milvus {root}: its keys of {} ms are older than its files, as on old disks. {effect}",
-            missed.since_ms
+            "Milvus {root}: its keys of {} are older than its files, as on old disks. {effect}",
+            time(missed.since_ms)
         ),
         remedy: remedy!(
             "{verify} lists those files, and says which backup knows them. If one does, stop \

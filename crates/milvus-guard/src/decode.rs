@@ -3,6 +3,7 @@
 
 mod kinds;
 
+use input::moments::field;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use proto::v1::{DecodedField, DecodedValue};
 
@@ -43,8 +44,8 @@ pub fn line(one: &DecodedValue, other: Option<&DecodedValue>) -> String {
     let differs = |it: &&DecodedField| other.is_some_and(|other| !other.fields.contains(it));
     let is_all = !one.fields.iter().any(|it| differs(&it));
     let chosen = one.fields.iter().filter(|it| is_all || differs(it)).take(LINE_FIELDS);
-    let told =
-        Vec::from_iter(chosen.map(|it| format!("{} {}", it.name.replace('_', " "), it.value)));
+    let told = chosen.map(|it| format!("{} {}", it.name.replace('_', " "), field(&it.value)));
+    let told = Vec::from_iter(told);
     if told.is_empty() { one.kind.clone() } else { format!("{}: {}", one.kind, told.join(", ")) }
 }
 

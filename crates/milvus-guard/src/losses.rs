@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use input::moments::time;
 use remedy::{Bytes, Remedy, command, remedy};
 use state::State;
 use state::epoch::Revision;
@@ -99,7 +100,7 @@ pub fn texts(state: &State) -> Vec<String> {
     let missed = missed::all(state).map(|it| {
         let (root, timeline) = (shown(it.root), shown(it.timeline.as_bytes()));
         match it.is_of_files() {
-            true => format!("Milvus {root}: the files that it wrote after {} ms", it.since_ms),
+            true => format!("Milvus {root}: the files that it wrote after {}", time(it.since_ms)),
             false => format!("Milvus {root}: the writes in timeline {timeline} of the backup"),
         }
     });

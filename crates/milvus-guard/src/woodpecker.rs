@@ -1,6 +1,7 @@
 //! Where Woodpecker has its keys, and what a restore says about it. What a restore does is in
 //! `state::keys::milvus::woodpecker`.
 
+use input::moments::time;
 use prost::Message;
 use state::State;
 use state::keys::Keys;
@@ -48,10 +49,10 @@ pub fn advice(state: &State, generation: u16, now_ms: u64) -> Vec<String> {
 pub fn newest(folders: &Folders) -> Option<String> {
     (folders.newest_ms > 0).then(|| {
         format!(
-            "the newest file of Woodpecker in this storage is from {} ms. If Milvus ran later than \
+            "the newest file of Woodpecker in this storage is from {}. If Milvus ran later than \
              that, this is an old copy: before Milvus starts, run `quorate milvus reserve STORAGE` \
              with the storage that it uses",
-            folders.newest_ms
+            time(folders.newest_ms)
         )
     })
 }

@@ -51,7 +51,7 @@ impl Outlook {
 
     /// Names each damage, and what Milvus will make of the state.
     pub(crate) fn warn(&self, output: &Output) {
-        let warn = |text: &str| output.note(&format!("warning: {}", render::moments(text)));
+        let warn = |text: &str| output.note(&format!("warning: {text}"));
         if let Some(reach) = &self.reach {
             reach.damage.iter().for_each(|line| warn(&format!("damaged: {line}")));
             self.cut(reach).inspect(|text| warn(text));
@@ -69,7 +69,7 @@ impl Outlook {
             ("for Milvus", milvus.into()),
             ("its files", Vec::from_iter(self.milvus_files.iter().map(Report::summary)).join("; ")),
         ]);
-        format!("{}\n\n{}", self.contents(), render::moments(&rest))
+        format!("{}\n\n{rest}", self.contents())
     }
 
     pub(crate) fn contents(&self) -> String {

@@ -8,6 +8,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use console::{Code, Failure, render};
+use input::moments::time;
 use serde::Serialize;
 use state::epoch::Revision;
 
@@ -255,17 +256,18 @@ impl Facts {
         } else {
             format!("restore {} instead", known.source)
         };
+        let written = time(*written_ms);
         if self.is_behind(known) && matches!(self.wanted, Wanted::Named | Wanted::Time { .. }) {
             // They may hold the very mistake that this restore is to take back.
             format!(
-                "{name} has later writes, up to {written_ms} ms, which this restore leaves out: \
+                "{name} has later writes, up to {written}, which this restore leaves out: \
                  only if you want them, {instead}"
             )
         } else if self.is_behind(known) {
-            format!("{name} has later writes, up to {written_ms} ms: to keep them, {instead}")
+            format!("{name} has later writes, up to {written}: to keep them, {instead}")
         } else {
             format!(
-                "{name} is of another group, {group}, and has later writes, up to {written_ms} ms: \
+                "{name} is of another group, {group}, and has later writes, up to {written}: \
                  if that is the group that you mean, {instead}"
             )
         }
@@ -286,8 +288,10 @@ impl Facts {
         let Wanted::Time { at_ms, end_ms } = self.wanted else { return None };
         (end_ms < at_ms).then(|| {
             format!(
-                "the backup ends at {end_ms} ms, before {at_ms} ms, so it lacks any write in \
-                 between: to restore its end, leave out --at"
+                "the backup ends at {}, before {}, so it lacks any write in between: to restore \
+                 its end, leave out --at",
+                time(end_ms),
+                time(at_ms)
             )
         })
     }

@@ -46,6 +46,7 @@ pub mod serving;
 pub mod settings;
 mod workers;
 
+pub use base::size::Size;
 pub use base::{codec, epoch, ids, limits, octets, weight};
 pub use channels::{channel, decision};
 pub use machine::{calendar, command, event, level, outcome, snapshot};

@@ -22,6 +22,7 @@ use tonic::{Request, Response, Status};
 
 use super::maintenance::{backup, bootstrap};
 use super::{ApiContext, status};
+use crate::dated::Dated;
 
 /// Decisions shown in the status.
 const DECISIONS_SHOWN: usize = 5;
@@ -133,7 +134,7 @@ impl Admin {
             .map(|recorded| v1::DecisionSummary {
                 revision: recorded.record.revision.0,
                 at_ms: self.0.core.calendar().time_of_day(recorded.record.at),
-                text: recorded.record.caused_by.to_string(),
+                text: recorded.record.caused_by.to_string().dated(&self.0.core.calendar()),
             })
             .collect()
     }

@@ -11,6 +11,7 @@ use futures::future::OptionFuture;
 use planner::demand::Obstacle;
 use proto::v1;
 use remedy::command;
+use state::Size;
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{CollectionId, GroupName, Text};
@@ -24,6 +25,7 @@ use tonic::Status;
 use super::{Collections, find, leaders};
 use crate::convert::spelling::Spelling;
 use crate::convert::{self, catalog};
+use crate::dated::Dated;
 use crate::status;
 use crate::status::query::{self, ITEM_QUARANTINED, TOO_MANY_LOADS};
 
@@ -47,7 +49,7 @@ pub fn decision(state: &State, collection: CollectionId) -> String {
 }
 
 fn taken_room(group: &GroupName, missing: u64) -> String {
-    format!("{missing} bytes, which collections in use have in {:?}", group.as_str())
+    format!("{}, which collections in use have in {:?}", Size(missing), group.as_str())
 }
 
 fn over_share(group: &GroupName, missing: u64) -> String {
@@ -238,10 +240,9 @@ fn waiting(
     let (waiting_for, lacks_room) = match (obstacle, wait) {
         (Some(Obstacle::InUse { group, missing }), _) => (taken_room(group, *missing), true),
         (Some(Obstacle::OverShare { group, missing }), _) => (over_share(group, *missing), true),
-        (_, Some(wait)) => (
-            input::moments::moments(&state.calendar().in_text(&wait.what)),
-            wait.cause == planner::WaitCause::Room,
-        ),
+        (_, Some(wait)) => {
+            (wait.what.dated(&state.calendar()), wait.cause == planner::WaitCause::Room)
+        }
         (_, None) => (String::from("its turn to be loaded"), false),
     };
     v1::LoadOnDemandResponse { leaders: None, waiting_for, lacks_room }

@@ -17,6 +17,7 @@ use tonic::Status;
 
 use super::{Collections, leader_watch};
 use crate::convert::{self, catalog};
+use crate::dated::Dated;
 use crate::{limits, status};
 
 const WAIT_MAX_MS: u32 = 1_000;
@@ -149,6 +150,7 @@ fn obstacle(state: &State, id: CollectionId, since: Option<Revision>, now: Times
         None => {
             let wait = state.load(id).and_then(|load| planner::explain_load(state, load, now));
             wait.map_or_else(|| "its next target is being loaded".into(), |it| it.what)
+                .dated(&state.calendar())
         }
     };
     format!("collection {name:?}: {what}")

@@ -10,6 +10,7 @@ use tonic::Status;
 
 use crate::collections;
 use crate::convert::catalog::at_most;
+use crate::dated::Dated;
 use crate::status::query::{self, PARTITION_NOT_FOUND, PARTITION_NOT_LOADED};
 
 /// Loads of a list whose wait is looked for; of those named, it always is.
@@ -45,7 +46,7 @@ pub fn progress(
         percent: state.progress(collection).unwrap_or_default(),
         leaving_copies: u64::try_from(state.leaving_of(collection).count()).unwrap_or(u64::MAX),
         on_demand: state.is_on_demand(collection),
-        demand_decision: state.calendar().in_text(&super::demand::decision(state, collection)),
+        demand_decision: super::demand::decision(state, collection).dated(&state.calendar()),
         ..v1::LoadProgress::default()
     };
     if let Some(failed) = state.failed_load(collection) {
@@ -61,7 +62,7 @@ pub fn progress(
     progress.readable = state.is_readable(load);
     let wait = if explained { planner::explain_load(state, load, now) } else { None };
     if let Some(wait) = wait {
-        progress.waiting_for = state.calendar().in_text(&wait.what);
+        progress.waiting_for = wait.what.dated(&state.calendar());
         progress.unblocked_by = wait.unblock.to_string();
     }
     progress

@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use coordinator::history::ended::Ended;
+use input::moments::time;
 use proto::v1;
 use proto::v1::node_service_server::NodeService;
 use state::State;
@@ -66,8 +67,8 @@ pub fn ended(api: &ApiContext, meant: Option<&v1::NodeRef>, refused: Status) -> 
     let found = api.with_ended(|ended| ended.find(is_meant));
     let Some(ended) = found else { return refused };
     let (revision, reason) = (ended.revision.0, ended.reason());
-    let at_ms = api.core.calendar().time_of_day(ended.at);
-    let more = format!("; its last session ended at revision {revision}, {at_ms} ms: {reason}");
+    let at = time(api.core.calendar().time_of_day(ended.at));
+    let more = format!("; its last session ended at revision {revision}, {at}: {reason}");
     status::with_more(&refused, &more)
 }
 

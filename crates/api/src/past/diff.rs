@@ -5,9 +5,9 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use input::moments::{MOMENTS_MS, time};
+use input::moments::time;
 use milvus_guard::{Milvus, decode, shown};
-use proto::v1::{DecodedValue, DiffRow, DiffSection};
+use proto::v1::{DiffRow, DiffSection};
 use state::State;
 use state::ids::NodeId;
 use state::items::{Item, ItemKey, Place};
@@ -121,24 +121,12 @@ fn side_by_side<K: Ord, V: PartialEq, I: Iterator<Item = (K, V)>>(
 
 fn value(key: &[u8], entry: &Entry, other: &State) -> String {
     let numbers = format!("version {}, mod revision {}", entry.version, entry.modified.0);
-    let Some(decoded) = with_times(key, &entry.value) else {
+    let Some(decoded) = decode::value(key, &entry.value) else {
         return format!("{}, {numbers}", counted(entry.value.len(), "byte"));
     };
-    let other = other.keys().get(key).and_then(|it| with_times(key, &it.value));
+    let other = other.keys().get(key).and_then(|it| decode::value(key, &it.value));
     let line = decode::line(&decoded, other.as_ref());
     if other == Some(decoded) { format!("{line}; {numbers}") } else { line }
-}
-
-/// A field that is a time is formatted here, since nobody can tell it from a name in the row.
-fn with_times(key: &[u8], value: &[u8]) -> Option<DecodedValue> {
-    let mut decoded = decode::value(key, value)?;
-    for field in &mut decoded.fields {
-        let ms = field.value.strip_suffix(" ms").and_then(|it| it.parse().ok());
-        if let Some(ms) = ms.filter(|it| MOMENTS_MS.contains(it)) {
-            field.value = time(ms);
-        }
-    }
-    Some(decoded)
 }
 
 fn paused(state: &State, pause: &Pause) -> String {

@@ -3,6 +3,7 @@
 
 use coordinator::history::{BATCH_RECORDS, Recorded};
 use coordinator::replay::ambiguous;
+use input::moments::time;
 use proto::v1;
 use proto::v1::find_moment_request::{By, Fit};
 use state::epoch::{Revision, Timestamp};
@@ -82,9 +83,19 @@ async fn in_force(
     if at.0 >= present.at_ms {
         return Ok(present);
     }
+    let first = oldest(history).await;
     let unknown = || {
-        let text = "that time is out of reach: this member has no records of it; \
-            `quorate events --notable` says how far back it reaches";
+        let why = match &first {
+            Some(first) if first.record.at > at => {
+                let first_ms = history.0.core.calendar().time_of_day(first.record.at);
+                format!("the kept history begins at {}", time(first_ms))
+            }
+            _ => String::from(
+                "this member has no records of it; `quorate events --notable` says how far back \
+                 it reaches",
+            ),
+        };
+        let text = format!("that time is out of reach: {why}");
         status::with_reason(Code::OutOfRange, "PAST_GONE", text, Vec::new())
     };
     let moment =
@@ -93,7 +104,7 @@ async fn in_force(
     let indexed = history.0.reads.archive.timeline.lock().last_until(at.0);
     let mut found = match indexed {
         Some(found) => found,
-        None => moment(&oldest(history).await.filter(|it| it.record.at <= at).ok_or_else(unknown)?),
+        None => moment(first.as_ref().filter(|it| it.record.at <= at).ok_or_else(unknown)?),
     };
     loop {
         let records = history.0.core.records_after(Revision(found.revision), BATCH_RECORDS).await;

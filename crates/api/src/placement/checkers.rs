@@ -7,6 +7,7 @@ use state::overrides::switch::{CHECKERS, Checker};
 use tonic::Status;
 
 use crate::convert::catalog::at_most;
+use crate::dated::Dated;
 use crate::placement::pauses;
 
 /// Numbers in one request.
@@ -70,7 +71,7 @@ pub fn left(state: &State, checker: Checker, report: Option<&QueryReport>) -> Ve
     let mut mine =
         stages.flat_map(|stage| waiting().filter(move |waiting| waiting.stage == *stage));
     let mut lines: Vec<String> =
-        mine.by_ref().take(LINES_MAX).map(|it| calendar.in_text(&it.to_string())).collect();
+        mine.by_ref().take(LINES_MAX).map(|it| it.with_name(state).dated(&calendar)).collect();
     if let more @ 1.. = mine.count() {
         lines.push(format!("and {more} more"));
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use coordinator::view::View;
 use planner::{Asked, Outlook, Pace, Shifted};
 use proto::v1;
+use state::Size;
 use state::State;
 use state::command::Command;
 use state::epoch::Term;
@@ -20,6 +21,7 @@ use state::overrides::event::BalanceEvent;
 use state::overrides::plan::{Plan, PlanId, PlannedMove};
 use tonic::{Code, Status};
 
+use crate::dated::Dated;
 use crate::nodes::drains;
 use crate::placement::pauses;
 use crate::status::query::{self, PLAN_GONE};
@@ -294,9 +296,16 @@ fn answer(before: &State, end: &Outlook) -> v1::PlanBalanceResponse {
     });
     let over =
         end.nodes.iter().filter(|(_, filled)| filled.usable.is_some_and(|u| filled.peak > u));
+    let waiting =
+        end.report.waiting.iter().map(|it| it.with_name(before).dated(&before.calendar()));
     let over = over.map(|(node, filled)| {
         let usable = filled.usable.unwrap_or_default();
-        format!("{} would hold {} bytes, and its limit is {usable}", name(*node), filled.peak)
+        format!(
+            "{} would hold {}, and its limit is {}",
+            name(*node),
+            Size(filled.peak),
+            Size(usable)
+        )
     });
     v1::PlanBalanceResponse {
         moves: moves.collect(),
@@ -305,7 +314,7 @@ fn answer(before: &State, end: &Outlook) -> v1::PlanBalanceResponse {
         load_ms: end.busy_ms,
         total_ms: end.took_ms,
         nodes: nodes.collect(),
-        left: over.chain(end.report.waiting.iter().map(ToString::to_string)).collect(),
+        left: over.chain(waiting).collect(),
         rests: end.rests,
         ..Default::default()
     }

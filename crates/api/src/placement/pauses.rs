@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use input::moments::time;
 use proto::v1;
 use state::State;
 use state::command::Command;
@@ -119,10 +120,8 @@ fn not_shortened(
     };
     let standing = state.pause(checker).filter(|pause| pause.owner != *owner);
     let Some(pause) = standing.filter(ends_later) else { return Ok(()) };
-    let end = pause.until.map_or_else(
-        || String::from("it is resumed"),
-        |at| format!("{} ms", state.time_of_day(at)),
-    );
+    let end =
+        pause.until.map_or_else(|| String::from("it is resumed"), |at| time(state.time_of_day(at)));
     let message = format!(
         "{} paused the {checker} checker until {end}, for: {}. A shorter pause would \
          replace it: pause at least as long, or resume it first",

@@ -14,6 +14,7 @@ use state::overrides::pin::{Pin, PinRequest};
 use tonic::Status;
 
 use crate::convert::{self, catalog};
+use crate::dated::Dated;
 use crate::placement::{distribution, pauses, transfers};
 use crate::read::page_rows;
 use crate::status::query::{self, COLLECTION_NOT_LOADED, REPLICA_NOT_FOUND};
@@ -250,9 +251,9 @@ fn wire(state: &State, key: ItemKey, pin: &Pin, now: Timestamp) -> v1::Pin {
         since_ms: state.time_of_day(pin.since),
         until_ms: state.time_of_day(pin.until),
         node_id: state.item(key).and_then(|item| item.place.serving()).map_or(0, |node| node.0),
-        waiting_for: state
-            .calendar()
-            .in_text(&waits(state, key, &pin.worker, now).unwrap_or_default()),
+        waiting_for: waits(state, key, &pin.worker, now)
+            .unwrap_or_default()
+            .dated(&state.calendar()),
     }
 }
 

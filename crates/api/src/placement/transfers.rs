@@ -21,6 +21,7 @@ use state::serving::event::QueryEvent;
 use tonic::Status;
 
 use crate::convert::{self, catalog};
+use crate::dated::Dated;
 use crate::status::query::{
     self, CHANNEL_NOT_FOUND, COLLECTION_NOT_LOADED, NODE_NOT_AVAILABLE, NODE_NOT_FOUND,
     SEGMENT_NOT_FOUND,
@@ -110,11 +111,12 @@ pub async fn carry_out(
     let view = api.reads.view(None).await?;
     let plan = plan(&view.state, wanted, api.core.time(&view))?;
     let mut refused = plan.left;
+    let calendar = view.state.calendar();
     if plan.moves.is_empty() {
         let revision = view.state.revision().0;
         let mut receipt = v1::WriteReceipt { revision, ..Default::default() };
         receipt.set_outcome(v1::WriteOutcome::NoChange);
-        return Ok(Done { receipt, moved: 0, refused });
+        return Ok(Done { receipt, moved: 0, refused: refused.dated(&calendar) });
     }
     let decision = decision(&view.state, leader.term, plan.moves);
     let command = Command::Query(QueryCommand::Place(decision));
@@ -134,7 +136,7 @@ pub async fn carry_out(
         }
         Outcome::NoChange(_) | Outcome::Rejected(_) => {}
     }
-    Ok(Done { receipt, moved, refused })
+    Ok(Done { receipt, moved, refused: refused.dated(&calendar) })
 }
 
 fn decision(state: &State, term: Term, moves: Vec<ItemMove>) -> ItemDecision {

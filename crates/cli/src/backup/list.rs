@@ -136,7 +136,7 @@ fn listed<'a>(opened: &Opened, timeline: &'a Timeline) -> Listed<'a> {
 
 impl<T> Timelines<T> {
     fn text(&self, of_one: fn(&T) -> String) -> String {
-        render::moments(&Vec::from_iter(self.timelines.iter().map(of_one)).join("\n\n"))
+        Vec::from_iter(self.timelines.iter().map(of_one)).join("\n\n")
     }
 }
 

@@ -1,7 +1,7 @@
 //! The flags with which `diff` and `undo` take the past from a continuous backup.
 
 use clap::Args;
-use console::{Code, Failure, Moment, Output, Progress, render};
+use console::{Code, Failure, Moment, Output, Progress};
 use restore::Backup;
 use restore::source::continuous::{Opened, Past};
 
@@ -41,7 +41,7 @@ impl Stored {
     ) -> Result<Backup, Failure> {
         let Past { backup, ends_early } = self.past(at, output).await?;
         if let Some(why) = ends_early {
-            output.note(&format!("warning: {}, so its end is shown", render::moments(&why)));
+            output.note(&format!("warning: {why}, so its end is shown"));
         }
         Ok(backup)
     }

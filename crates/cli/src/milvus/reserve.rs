@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::proto::{ReserveSegmentsRequest, ReserveSegmentsResponse};
-use console::{Code, Failure, Global, Output, Progress, connect, render};
+use console::{Code, Failure, Global, Output, Progress, connect};
 use migrate::refused;
 use milvus_guard::folders::Folders;
 use milvus_guard::woodpecker;
@@ -45,7 +45,7 @@ impl Reserve {
         };
         let nothing = |why| Failure::new(Code::NotFound, format!("nothing was changed: {why}"));
         let folders = folders.map_err(nothing)?;
-        woodpecker::newest(&folders).iter().for_each(|it| output.note(&render::moments(it)));
+        woodpecker::newest(&folders).iter().for_each(|it| output.note(it));
         let (logs, root) = (folders.into(), self.root.unwrap_or_default());
         let done = operator.reserve_segments(ReserveSegmentsRequest { root, logs }).await;
         let ReserveSegmentsResponse { logs, unseen, reserved, released, closed, has_sessions } =

@@ -69,7 +69,7 @@ fn section(DiffSection { name, added, removed, changed, rows }: &DiffSection) ->
 
 fn text(DiffSection { name, added, removed, changed, rows }: &DiffSection) -> String {
     let mut table = table(["what", "was", "now"]);
-    let cell = |how: &str| if how.is_empty() { String::from("-") } else { render::moments(how) };
+    let cell = |how: &str| if how.is_empty() { String::from("-") } else { how.to_owned() };
     for row in rows {
         table.add_row([row.what.clone(), cell(&row.was), cell(&row.now)]);
     }

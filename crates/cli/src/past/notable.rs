@@ -64,7 +64,7 @@ fn shown(mark: &TimelineMark) -> Value {
 }
 
 fn line(mark: &TimelineMark) -> String {
-    let (time, text) = (render::time(mark.at_ms), render::moments(&mark.text));
+    let (time, text) = (render::time(mark.at_ms), &mark.text);
     let revision = render::revision(mark.revision);
     let mut line = format!("{revision:>7}  {time}  {:<7}  {text}", mark.severity);
     line.extend((!mark.actor.is_empty()).then(|| format!(", by {}", mark.actor)));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use remedy::Remedy;
+use state::Size;
 use state::ids::CollectionId;
 
 use super::pods::Pod;
@@ -76,7 +77,7 @@ impl Cause {
         finding.text.push_str(&likewise);
         if self.missing_bytes > 0 {
             finding.text =
-                format!("{}; in all, {} bytes are missing", finding.text, self.missing_bytes);
+                format!("{}; in all, {} are missing", finding.text, Size(self.missing_bytes));
         }
         finding
     }

@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use input::moments::time;
 use planner::WaitCause;
 use planner::demand::Obstacle;
 use remedy::{Remedy, command, remedy};
+use state::Size;
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{ChannelName, CollectionId, NodeId};
@@ -82,7 +84,8 @@ pub(super) fn demands(state: &State, demands: &Demands, now: Timestamp, verdict:
                 "share",
                 format!(
                     "it needs more than half of resource group {group}, and other collections are \
-                     using {missing} bytes of that"
+                     using {} of that",
+                    Size(missing)
                 ),
                 "add query nodes, or give it a resource group of its own",
             ),
@@ -107,8 +110,9 @@ pub(super) fn demands(state: &State, demands: &Demands, now: Timestamp, verdict:
     }
     if count > 0 {
         let text = format!(
-            "searches of {count} collections wait for {bytes} bytes of memory, which collections \
-             that are in use have"
+            "searches of {count} collections wait for {} of memory, which collections that are in \
+             use have",
+            Size(bytes)
         );
         verdict.add(Reason::OnDemandWaiting, || (text, "add query nodes"));
     }
@@ -118,8 +122,8 @@ pub(crate) fn judge(state: &State, ended: &EndedSessions, now: Timestamp, verdic
     silent(state, verdict);
     for (name, reservation) in state.restarting() {
         let text = format!(
-            "worker {name} is restarting; its items wait until {} ms",
-            state.time_of_day(reservation.until)
+            "worker {name} is restarting; its items wait until {}",
+            time(state.time_of_day(reservation.until))
         );
         verdict.add(Reason::WorkerRestarting, || (text, "start it again under the same name"));
     }

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeSet;
 
+use input::moments::time;
 use planner::{LoadWait, WaitCause};
 use remedy::{Remedy, command, remedy};
+use state::Size;
 use state::State;
 use state::channel::ChannelSpec;
 use state::epoch::Timestamp;
@@ -91,10 +93,13 @@ fn add(
     verdict.add_shared(reason, shared, || {
         let missing = match missing_bytes {
             0 => String::new(),
-            bytes => format!("; {bytes} bytes of memory are missing"),
+            bytes => format!("; {} of memory are missing", Size(bytes)),
         };
         (
-            format!("{subject} {name} {predicate}: {}{missing}", state.calendar().in_text(&what)),
+            format!(
+                "{subject} {name} {predicate}: {}{missing}",
+                crate::dated::sentence(&state.calendar(), &what)
+            ),
             remedy!("it goes on once {unblock}", unblock),
         )
     });
@@ -108,7 +113,7 @@ pub(super) fn quarantined(state: &State, now: Timestamp, verdict: &mut Verdict) 
             let deaths = suspect
                 .deaths
                 .iter()
-                .map(|it| format!("{} at {} ms", it.worker, state.time_of_day(it.at)));
+                .map(|it| format!("{} at {}", it.worker, time(state.time_of_day(it.at))));
             let deaths = Vec::from_iter(deaths).join(", ");
             let text = format!(
                 "data channel {name} is quarantined, because writers died soon after they got it: \
@@ -134,7 +139,7 @@ pub(super) fn quarantined(state: &State, now: Timestamp, verdict: &mut Verdict) 
                 format!(
                     "in {}, {}",
                     name_of(state, of.collection),
-                    state.calendar().in_text(&wait.what)
+                    crate::dated::sentence(&state.calendar(), &wait.what)
                 ),
                 wait.unblock,
             )
@@ -184,10 +189,10 @@ pub(super) fn garbage(state: &State, now: Timestamp, verdict: &mut Verdict) {
     if let Some((at, key)) = listed.filter(|(at, _)| now.since(*at) > patience_ms) {
         verdict.add(Reason::GarbageUnconfirmed, || {
             let text = format!(
-                "{} of {} has been garbage since {} ms, and nobody has confirmed its deletion",
+                "{} of {} has been garbage since {}, and nobody has confirmed its deletion",
                 key.segment,
                 key.collection,
-                state.time_of_day(at)
+                time(state.time_of_day(at))
             );
             (text, cleaner)
         });

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use client::{WatchItem, WatchOptions};
-use console::{EventRecord, Failure, render};
+use console::{EventRecord, Failure};
 use ratatui::backend::CrosstermBackend;
 use ratatui::crossterm::cursor::Show;
 use ratatui::crossterm::event::KeyCode;
@@ -114,7 +114,7 @@ pub(super) async fn run(group: &mut Group, note: Option<String>) -> Result<(), F
             item = watch.next() => {
                 if let Some(WatchItem::Record(record)) = item? {
                     let record = EventRecord::from(*record);
-                    let lines = record.events.iter().map(|event| render::moments(&event.text));
+                    let lines = record.events.iter().map(|event| event.text.clone());
                     events.extend(lines.map(|line| format!("{} {line}", record.revision)));
                     while events.len() > EVENTS_KEPT {
                         events.pop_front();

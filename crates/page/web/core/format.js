@@ -49,14 +49,6 @@ export const time = (ms) => {
   return new Date().toJSON().startsWith(day) ? clock : `${day} ${clock}`;
 };
 
-/** A coordinator's sentence, with readable times and sizes. @type {(text: string) => string} */
-export const readable = (text) =>
-  text
-    .replace(/\b(\d{13}) ms\b/g, (_, ms) => time(ms))
-    .replace(/\b(\d{4,19}) bytes\b/g, (_, size) => bytes(size))
-    // The stored reason of a failed load has no unit here.
-    .replace(/(?<=more than )\d{4,19}(?= free)/g, (size) => bytes(size));
-
 /** `CHANNEL_PHASE_TO_WATCH` becomes `to watch`. @type {(name: string) => string} */
 export const variant = (name) => name.split("_").slice(2).join(" ").toLowerCase();
 

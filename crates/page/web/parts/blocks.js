@@ -1,7 +1,7 @@
 // The pieces that all views are made of.
 
 import { h } from "../core/dom.js";
-import { count, readable, time } from "../core/format.js";
+import { count, time } from "../core/format.js";
 import { isOld } from "../core/store.js";
 
 /** @import {Child} from "../core/dom.js" */
@@ -76,13 +76,13 @@ export const mono = (text) => h("span.mono", {}, text);
 export const meter = (fraction) => h("span.meter", { "--share": Math.min(1, fraction) });
 
 /**
- * An explanation, in which commands stand in backticks. They and quoted names stay as they are.
+ * An explanation, in which commands stand in backticks. Those within a quoted name mark nothing.
  * @type {(text: string) => Child}
  */
 export const prose = (text) =>
   text.split(/("(?:[^"\\]|\\.)*"|`[^`]+`)/).map((piece, index) => {
-    if (index % 2 === 0) return readable(piece);
-    return piece.startsWith("`") ? h("code", {}, piece.slice(1, -1)) : piece;
+    const isCommand = index % 2 === 1 && piece.startsWith("`");
+    return isCommand ? h("code", {}, piece.slice(1, -1)) : piece;
   });
 
 /** @type {(text: string) => Child} */

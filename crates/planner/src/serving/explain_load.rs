@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use remedy::{Remedy, command, remedy};
+use state::Size;
 use state::State;
 use state::epoch::Timestamp;
 use state::ids::{NodeId, Shard};
@@ -247,8 +248,10 @@ pub(super) fn nobody(
     let nodes = nodes_to_join(state, replica, key);
     if let (Some(leader), QueryWhy::NoRoom { needed, largest }) = (leader, &why) {
         let what = format!(
-            "{key} holds deletions, which belong on the leader of their shard: it needs {needed} \
-             bytes, and {leader} has {largest} free"
+            "{key} holds deletions, which belong on the leader of their shard: it needs {}, and \
+             {leader} has {} free",
+            Size(*needed),
+            Size(*largest)
         );
         let unblock = remedy!(
             "a node with room for all deletions of the shard joins {nodes}, or {leader} gets room",
@@ -278,7 +281,8 @@ fn unblock(why: &QueryWhy, nodes: &Remedy) -> Remedy {
             remedy!("it answers, is restarted, or another node joins {nodes}", nodes)
         }
         QueryWhy::NoRoom { needed, .. } => {
-            remedy!("a node with {needed} bytes free joins {nodes}", nodes)
+            let needed = Size(*needed);
+            remedy!("a node with {needed} free joins {nodes}", nodes)
         }
         _ => remedy!("another node joins {nodes}", nodes),
     }

@@ -4,6 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
 
+use state::Size;
 use state::epoch::{Revision, Timestamp};
 use state::ids::{CollectionId, GroupName, NodeId, NodeName, ReplicaId, Text};
 use state::items::candidate::NotItemCandidate;
@@ -344,9 +345,7 @@ impl fmt::Display for QueryWhy {
             }
             Self::NoNode { group } => write!(f, "no node of resource group {group} may get it"),
             Self::NotThere { node, why } => write!(f, "{node} may not get it: {why}"),
-            Self::NoRoom { needed, largest } => {
-                write!(f, "it needs {needed} bytes, and no node has more than {largest} bytes free")
-            }
+            Self::NoRoom { needed, largest } => no_room(f, Size(*needed), Size(*largest)),
             Self::CoolingDown { until } => {
                 write!(f, "every node with room failed to load it; the next try is at {until}")
             }
@@ -404,14 +403,34 @@ impl fmt::Display for QueryWhy {
     }
 }
 
+fn no_room(f: &mut fmt::Formatter<'_>, needed: Size, largest: Size) -> fmt::Result {
+    write!(f, "it needs {needed}, and no node has more than {largest} free")
+}
+
 impl fmt::Display for QueryWaiting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write(f, None)
+    }
+}
+
+impl QueryWaiting {
+    /// The line with the name of its collection beside the id.
+    #[must_use]
+    pub fn with_name(&self, state: &state::State) -> alloc::string::String {
+        let name = self.collection.and_then(|id| state.collection(id)).map(|it| it.name.as_str());
+        alloc::format!("{}", fmt::from_fn(|f| self.write(f, name)))
+    }
+
+    fn write(&self, f: &mut fmt::Formatter<'_>, name: Option<&str>) -> fmt::Result {
         write!(f, "{}: ", self.stage.name())?;
         if (self.collection, self.replica, self.node, self.item) == (None, None, None, None) {
             return write!(f, "{}", self.why);
         }
         if let Some(collection) = self.collection {
             write!(f, "{collection} ")?;
+        }
+        if let Some(name) = name {
+            write!(f, "{name:?} ")?;
         }
         if let Some(replica) = self.replica {
             write!(f, "{replica} ")?;

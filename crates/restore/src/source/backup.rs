@@ -7,6 +7,7 @@ use std::path::Path;
 use console::{Code, Failure};
 use coordinator::ancestry;
 use coordinator::replay::{Held, Past, seed};
+use input::moments::time;
 use milvus_guard::reserve::Later;
 use raft::offline::{
     LogBody, LogReport, OpenSnapshot, inspect_log, is_data_dir, list_snapshots, open_snapshot,
@@ -187,7 +188,7 @@ impl Backup {
         if keys.milvus_roots().next().is_some() {
             let when = match later.unwrap_or(self).written_ms() {
                 0 => String::from("it was made"),
-                known_ms => format!("{known_ms} ms"),
+                known_ms => time(known_ms),
             };
             warnings.push(format!(
                 "the backup does not show what Milvus did after {when}: a collection that it \

@@ -11,6 +11,7 @@ use backup::{
 use console::{Code, Failure, Moment};
 use coordinator::clock::wall_ms;
 use coordinator::replay::{self, ambiguous};
+use input::moments::time;
 use raft::offline::read_snapshot;
 use raft::{EntryMeta, Fault, RestoreError};
 use state::epoch::{Revision, Timestamp};
@@ -79,7 +80,7 @@ impl Opened {
         }
         let ends_early = match wanted(timeline, until, &backup) {
             Wanted::Time { at_ms, end_ms } if end_ms < at_ms => {
-                Some(format!("the backup ends at {end_ms} ms, before {at_ms} ms"))
+                Some(format!("the backup ends at {}, before {}", time(end_ms), time(at_ms)))
             }
             _ => None,
         };

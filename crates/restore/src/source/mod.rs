@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use ::backup::Location;
 use console::{Code, Failure, Moment};
+use input::moments::time;
 use raft::offline::{has_group, is_data_dir};
 
 use self::backup::Backup;
@@ -69,7 +70,7 @@ pub async fn newest_file(dir: &Path) -> Result<PathBuf, Failure> {
     let heads = Vec::from_iter(with_data.into_iter().filter_map(newest));
     if heads.len() > 1 {
         let words = |Known { source, position, .. }: &&Known| {
-            format!("{source} (group {}, saved at {} ms)", position.group, position.written_ms)
+            format!("{source} (group {}, saved at {})", position.group, time(position.written_ms))
         };
         let heads = Vec::from_iter(heads.iter().map(words)).join(", or ");
         let reason = format!("{} has files of unrelated groups: name {heads}", dir.display());

@@ -7,5 +7,6 @@ pub mod ids;
 pub mod limits;
 pub(crate) mod maps;
 pub mod octets;
+pub(crate) mod size;
 pub(crate) mod tree;
 pub mod weight;

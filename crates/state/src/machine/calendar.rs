@@ -2,7 +2,6 @@
 //! clock is set or the whole group is down. The leader records each such change; no rule of apply
 //! reads it. docs/design/time.md has the reasons.
 
-use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Range;
@@ -24,9 +23,7 @@ const EDGE_MS: u64 = 2_000;
 /// The clocks of members may differ by so much without any of them having been set.
 pub const SKEW_MS: u64 = 10_000;
 /// How often a member notes that it still runs.
-const NOTED_EVERY_MS: u64 = 1_000;
-/// The years 2001 to 2286; other numbers of milliseconds in a text are durations.
-const TIMES_MS: Range<u64> = 1_000_000_000_000..10_000_000_000_000;
+pub const NOTED_EVERY_MS: u64 = 250;
 
 /// Why the time of day has moved against log time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -92,25 +89,6 @@ impl Calendar {
     #[must_use]
     pub fn time_of_day(&self, at: Timestamp) -> u64 {
         if at.0 == 0 { 0 } else { at.0.saturating_add_signed(self.offset_ms(at)) }
-    }
-
-    /// A text of the state or the planner, with each [`Timestamp`] in it as a time of day.
-    #[must_use]
-    pub fn in_text(&self, text: &str) -> String {
-        let mut out = String::with_capacity(text.len());
-        for piece in text.split_inclusive(" ms") {
-            let number = piece.strip_suffix(" ms").unwrap_or_default();
-            let before = number.trim_end_matches(|it: char| it.is_ascii_digit());
-            let ms = number.strip_prefix(before).and_then(|it| it.parse().ok());
-            match ms.filter(|ms| TIMES_MS.contains(ms)) {
-                Some(ms) => {
-                    out.push_str(before);
-                    out.push_str(&Timestamp(self.time_of_day(Timestamp(ms))).to_string());
-                }
-                None => out.push_str(piece),
-            }
-        }
-        out
     }
 
     /// The log time at which the group last began after all of it was down.

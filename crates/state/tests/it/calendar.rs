@@ -2,6 +2,7 @@
 //! another. Method: drawn histories of steps and restarts beside a model of each moment.
 
 use state::calendar::ClockChange::{self, Inherited, Restart, Step};
+use state::calendar::NOTED_EVERY_MS;
 use state::command::{Command, Request};
 use state::epoch::{Term, Timestamp};
 use state::ids::Text;
@@ -64,7 +65,7 @@ fn a_time_that_was_shown_once_has_one_moment_and_any_other_includes_its_own() {
             let ended_ms = group.clock_ms;
             let size = dice.pick(&[1_000, 40_000, 3_600_000, 365 * 86_400_000]).unwrap();
             let cause = dice.pick(&[Step, Restart]).unwrap();
-            shown.push(began_ms..=ended_ms + if cause == Restart { 1_000 } else { 0 });
+            shown.push(began_ms..=ended_ms + if cause == Restart { NOTED_EVERY_MS } else { 0 });
             group.set(size * dice.pick(&[1, -1]).unwrap(), cause);
         }
         for (at, time_ms) in noted {
@@ -151,6 +152,4 @@ fn a_restore_moves_the_clock_and_not_log_time_and_old_changes_are_forgotten() {
     assert_eq!(restored.now(), before.plus_ms(1));
     assert_eq!(restored.time_of_day(restored.now()), wrong_ms);
     assert_eq!(restored.digest(), restored.recompute_digest());
-    let text = format!("until {}, after 5000 ms", restored.now());
-    assert_eq!(restored.calendar().in_text(&text), format!("until {wrong_ms} ms, after 5000 ms"));
 }

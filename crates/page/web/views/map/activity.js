@@ -101,12 +101,6 @@ const waitingChannel = (channel) => {
   );
 };
 
-/** It begins with its stage, and the ID of its collection if any. @param {string} line */
-const waitingLine = (line) => {
-  const [, stage, id, why = line] = /^(\w+: )collection (\d+) (.*)$/s.exec(line) ?? [];
-  return [id && [stage, collectionLink(id), " "], prose(why)];
-};
-
 /** @type {(checker: v1.Checker) => Child} */
 const waitingChecker = ({ name, active, owner, reason, until_ms, waiting }) =>
   entry(
@@ -117,7 +111,7 @@ const waitingChecker = ({ name, active, owner, reason, until_ms, waiting }) =>
       until_ms !== "0" && ` until ${time(until_ms)}`,
       reason && `: “${reason}”`,
     ],
-    ...waiting.map(waitingLine),
+    ...waiting.map(prose),
   );
 
 /** @type {(status: v1.GetStatusResponse) => Child} */

@@ -5,6 +5,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use state::Size;
 use state::ids::{NodeId, SegmentId};
 
 use super::params::Params;
@@ -47,7 +48,7 @@ fn share(used: u64, total: u64) -> u64 {
 
 /// No node has the memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("no node can take {bytes} bytes without being overloaded")]
+#[error("no node can take {} without being overloaded", Size(*bytes))]
 pub struct NoMemory {
     /// Bytes of what found no node.
     pub bytes: u64,

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::{Listed, Tail};
+use crate::Size;
 use crate::catalog::CatalogChange;
 use crate::catalog::edit::CollectionEdit;
 use crate::groups::GroupConfig;
@@ -96,7 +97,7 @@ impl fmt::Display for NotItemCandidate {
             }
             Self::Leaving => f.write_str("it has an older copy to release first"),
             Self::Busy { loading } => write!(f, "it is already loading {loading} items"),
-            Self::NoRoom { free } => write!(f, "it has {free} bytes free"),
+            Self::NoRoom { free } => write!(f, "it has {} free", Size(*free)),
             Self::OnTrial => f.write_str("it is trying a suspect item, and loads nothing else"),
             Self::Quarantined { until } => write!(f, "the item is quarantined until {until}"),
             Self::AwaitsTurn => f.write_str("the item is a suspect, and waits for its trial"),

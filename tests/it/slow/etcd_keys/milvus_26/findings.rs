@@ -88,7 +88,7 @@ fn the_keys_of_streaming_nodes_woodpecker_compactions_and_aliases_are_decoded() 
     for line in [
         "alias: name novels, collection 471581053095773441, state Created",
         "compaction: type Sort, state Cleaned, rows 100",
-        "log checkpoint: time 1798941144131 ms, queue Woodpecker",
+        "log checkpoint: time 2027-01-03T01:52:24.131Z, queue Woodpecker",
         "segment assignment: state Growing, rows 100, segment 471581624654303565",
         "channel: state Normal, collection 471581624654103547, partitions 471581624654103548",
         "channel schema: collection undone, fields id, v, tag, RowID, Timestamp",
