@@ -239,10 +239,7 @@ async fn a_load_that_nobody_can_take_tells_numbers() {
         progress.waiting_for.contains("needs 4.76 MiB").then_some(progress)
     })
     .await;
-    assert!(
-        progress.waiting_for.contains("no node has more than 87.89 KiB free"),
-        "{progress:?}"
-    );
+    assert!(progress.waiting_for.contains("no node has more than 87.89 KiB free"), "{progress:?}");
     assert!(progress.unblocked_by.contains("4.76 MiB free"), "{progress:?}");
     assert!(progress.readable, "what was served is served: {progress:?}");
     let _b = QueryNode::start(&group, "b").await;

@@ -101,7 +101,7 @@ class OneMachine:
     def start_on_stale_files(self) -> None:
         """As Milvus' own script does whenever it creates the container."""
         story.filled(ROWS, "later")
-        # This is about files. Rows that were never flushed can be missing after any second restart.
+        # Milvus 2.3.5 can lose unflushed rows at its second restart, on a real etcd too.
         Collection("whole").flush()
         owed = wait_for("rows before the stop", 60, survey)
         self.stop_milvus()
