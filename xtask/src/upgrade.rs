@@ -7,7 +7,7 @@ use crate::workspace::{Workspace, run as run_command};
 use crate::{released, tests};
 
 /// The tests in tests/it that need no released binary.
-pub(crate) const STORED: [&str; 2] = ["released::", "surface::"];
+const STORED: [&str; 3] = ["released::", "guards::stored::", "surface::"];
 
 /// Without a `folder` that has it, the binary of the last release is built.
 pub(crate) fn run(workspace: &Workspace, folder: Option<&Path>) -> anyhow::Result<()> {

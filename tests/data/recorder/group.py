@@ -63,6 +63,18 @@ class Group:
     def start(self, binary: Path, level: int) -> None:
         """Founds the group, or else raises it to the level of this binary."""
         is_new, self.binary, self.level = self.level == 0, binary, level
+        self.spawn_members()
+        if not is_new:
+            wait_for("the raise", lambda: self.works(f"member raise-level {level}"))
+        elif not self.standalone:
+            wait_for("the group", lambda: self.works(f"member bootstrap {self.listed()}"))
+        wait_for("the level", lambda: self.status().get("level") == level)
+
+    def listed(self) -> str:
+        return " ".join(f"{it}={self.address(10 + it)},{self.address(it)}" for it in self.members)
+
+    def spawn_members(self) -> None:
+        level = self.level
         for member in self.members:
             line = f"--member {member} --data-dir {member} --client-listen {self.address(member)}"
             line += f" --peer-listen {self.address(10 + member)}"
@@ -74,13 +86,7 @@ class Group:
             if level >= 9:  # MEMORY
                 line += f" --memory-bytes {1 << 30}"
             command = "standalone --backup-dir backups" if self.standalone else "serve"
-            self.spawn(f"member-{member}", binary, *f"{command} {line}".split())
-        if not is_new:
-            wait_for("the raise", lambda: self.works(f"member raise-level {level}"))
-        elif not self.standalone:
-            listed = [f"{it}={self.address(10 + it)},{self.address(it)}" for it in self.members]
-            wait_for("the group", lambda: self.works(f"member bootstrap {' '.join(listed)}"))
-        wait_for("the level", lambda: self.status().get("level") == level)
+            self.spawn(f"member-{member}", self.binary, *f"{command} {line}".split())
 
     def worker(self, name: str, flags: str = "") -> None:
         self.spawn(name, self.binary, "worker", "--name", name, *flags.split())

@@ -1,9 +1,10 @@
 """Has released binaries play a history, and stores what they wrote and printed.
 
-    record.py {group,standalone,crowded} FOLDER LEVEL=BINARY...
+    record.py {group,standalone,crowded,held-group,held-standalone} FOLDER LEVEL=BINARY...
 
 Each further binary takes the data over, raises the level and plays the history again. A `crowded`
-group only gets large keys. `etcd`, `etcdctl`, `curl`, `tar` and `zstd` must be on the PATH.
+group only gets large keys, and a `held` one only a Milvus for each kind of hold and pause.
+`etcd`, `etcdctl`, `curl`, `tar` and `zstd` must be on the PATH.
 """
 
 import json
@@ -14,12 +15,14 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
+import holds
 import keys
 import placing
 from group import Group, wait_for
 
 # The addresses are part of the data. With ports of its own, each can be opened beside the rest.
 FIRST_PORTS = {"group": 26000, "standalone": 26030, "crowded": 26060, "raised": 27000}
+FIRST_PORTS |= {"held-group": 27030, "held-standalone": 27060}
 QUICK = "ttl_ms=5000 expiry_grace_ms=100 cooldown_base_ms=100 segment_cooldown_max_ms=100"
 
 
@@ -63,22 +66,30 @@ def save(group: Group) -> dict[str, Any]:
     return printed | {"moments": group.moments}
 
 
+def play_in_turn(group: Group, shape: str, releases: list[tuple[int, Path]]) -> dict[str, Any]:
+    if group.standalone:
+        keys.start_etcd(group, "1")
+        group.stop("etcd")
+    for level, binary in releases:
+        group.kill(*group.processes)
+        group.start(binary, level)
+        if shape == "crowded":
+            keys.crowd(group)
+        else:
+            play(group, is_first=level == releases[0][0])
+    return save(group)
+
+
 def record(shape: str, folder: Path, releases: list[tuple[int, Path]], home: Path) -> None:
     first, last = releases[0][0], releases[-1][0]
     port = FIRST_PORTS[shape if first == last else "raised"] + 100 * last
-    group = Group(home, port, standalone=shape == "standalone")
+    group = Group(home, port, standalone=shape.endswith("standalone"))
     try:
-        if group.standalone:
-            keys.start_etcd(group, "1")
-            group.stop("etcd")
-        for level, binary in releases:
-            group.kill(*group.processes)
-            group.start(binary, level)
-            if shape == "crowded":
-                keys.crowd(group)
-            else:
-                play(group, is_first=level == first)
-        printed = save(group)
+        if shape.startswith("held"):
+            holds.play(group, releases[-1][1], last)
+            printed = {"port": port, "members": len(group.members), "moments": group.moments}
+        else:
+            printed = play_in_turn(group, shape, releases)
     finally:
         group.kill(*group.processes)
     (home / "printed.json").write_text(json.dumps(printed, indent=1))
@@ -90,7 +101,7 @@ def record(shape: str, folder: Path, releases: list[tuple[int, Path]], home: Pat
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 4 or sys.argv[1] not in ("group", "standalone", "crowded"):
+    if len(sys.argv) < 4 or sys.argv[1] not in FIRST_PORTS.keys() - {"raised"}:
         sys.exit(__doc__)
     named = (it.split("=", 1) for it in sys.argv[3:])
     binaries = [(int(level), Path(path).resolve()) for level, path in named]

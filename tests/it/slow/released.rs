@@ -58,7 +58,7 @@ fn is_replayed_opened_and_restored(name: &str) {
 }
 
 /// One archive of `data/released`.
-struct Stored {
+pub(super) struct Stored {
     folder: tempfile::TempDir,
     printed: Value,
     /// It has more keys than [`SMALL_MEMORY`] has room for.
@@ -66,7 +66,7 @@ struct Stored {
 }
 
 impl Stored {
-    fn unpack(name: &str) -> Self {
+    pub(super) fn unpack(name: &str) -> Self {
         let (folder, name) = (tempfile::tempdir().unwrap(), name.replace('_', "-"));
         let archive = format!("{}/data/released/{name}.tar.zst", env!("CARGO_MANIFEST_DIR"));
         let archive = zstd::Decoder::new(File::open(archive).unwrap()).unwrap();
@@ -78,7 +78,7 @@ impl Stored {
 
     /// The stored ports are below those that are given out for port 0, so only another run of this
     /// test wants them. The port before them serves as a lock.
-    fn await_turn(&self) -> TcpListener {
+    pub(super) fn await_turn(&self) -> TcpListener {
         let (address, mut lock) = (format!("127.0.0.1:{}", self.printed["port"]), None);
         wait_for(&format!("{address} to be free"), || {
             lock = TcpListener::bind(&address).ok();
@@ -153,9 +153,10 @@ impl Stored {
         group
     }
 
-    /// A `dead` member returns only after the others have gone on.
-    fn opens(self, dead: Option<u8>) {
+    /// Its own members, which are not started. The backups move into their folder.
+    pub(super) fn members(&self) -> Group {
         let mut group = self.group(self.is_standalone());
+        let is_continuous = self.path(CONTINUOUS).exists();
         if self.path("backups").exists() {
             std::fs::rename(self.path("backups"), group.folder.path().join("backups")).unwrap();
         }
@@ -168,8 +169,14 @@ impl Stored {
             member.operator = operator.pinned(&client).unwrap();
             (member.addresses.client, member.addresses.peer) = (client, peer);
             member.data = self.path(&member.number.to_string());
-            member.flags.extend(self.continuous().map(|_| backup_to.clone()));
+            member.flags.extend(is_continuous.then(|| backup_to.clone()));
         }
+        group
+    }
+
+    /// A `dead` member returns only after the others have gone on.
+    fn opens(self, dead: Option<u8>) {
+        let mut group = self.members();
         let numbers = group.members.iter().map(|it| it.number);
         group.start(&Vec::from_iter(numbers.filter(|it| Some(*it) != dead)));
         serves(&mut group);
@@ -197,7 +204,7 @@ impl Stored {
 
     /// They stay those of their index, whatever was applied since. Member 1 starts from a snapshot,
     /// and the others from the first entry.
-    fn has_checksums(&self, group: &Group) {
+    pub(super) fn has_checksums(&self, group: &Group) {
         // A member keeps only the checksums of its newest entries.
         for then in self.moments().iter().filter(|it| it["level"] == self.moment(END)["level"]) {
             let asked = GetWitnessRequest { index: then["index"].as_u64().unwrap() };

@@ -5,6 +5,7 @@ mod backups;
 mod consents;
 mod deletes;
 mod files;
+mod stored;
 mod table;
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
