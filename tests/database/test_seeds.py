@@ -16,6 +16,7 @@ import pytest
 import faults
 from cluster import CONFIG, EVEN, SHORT_SESSIONS, Cluster
 from harness.waiting import until
+from health import Unexplained
 from judge import WrongAnswer
 
 Fault = Callable[[Cluster, Random], Awaitable[None]]
@@ -52,6 +53,13 @@ async def test_a_hole_is_found(work: Path, hole: str) -> None:
             (work / str(seed)).mkdir()
             await run(work / str(seed), seed, plan(seed), hole=hole)
     print(f"found by seed {seed}: {found.value}")
+
+
+async def test_a_silent_health_is_found(work: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    healthy = subprocess.CompletedProcess([], 0, b'{"findings": []}', b"")
+    monkeypatch.setitem(globals(), "ask_health", lambda _: healthy)
+    with pytest.raises(Unexplained):
+        await run(work, 1, [faults.suspend_query_node])
 
 
 def plan(seed: int) -> list[Fault]:
@@ -105,6 +113,12 @@ async def run(
     print(f"recovered in {max(recoveries):.1f} s; health said {sorted(set(explained))}")
 
 
+def ask_health(cluster: Cluster) -> subprocess.CompletedProcess[bytes]:
+    command = [cluster.program, "health", "--output=json"]
+    command += ["--coordinators", ",".join(cluster.routing.addresses)]
+    return subprocess.run(command, capture_output=True)
+
+
 async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> None:
     """Asks over the router's links. An answer counts if searches failed before and after it.
 
@@ -116,14 +130,12 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
         fresh = (it for it in reversed(cluster.judge.searches) if not it.accept_stale)
         return [it.began for it in itertools.takewhile(lambda it: it.error, fresh)]
 
-    command = [cluster.program, "health", "--output=json"]
-    command += ["--coordinators", ",".join(cluster.routing.addresses)]
     while True:
         await asyncio.sleep(0.1)
         if not (before := failing()):
             continue
         was_cut = any(it.is_silent for it in cluster.relays)
-        health = await asyncio.to_thread(subprocess.run, command, capture_output=True)
+        health = await asyncio.to_thread(ask_health, cluster)
         is_cut = any(it.is_silent for it in cluster.relays)
         said, complaint = health.stdout, health.stderr
         causes = CAUSES & {it["reason"] for it in json.loads(said or "{}").get("findings", [])}
@@ -136,5 +148,6 @@ async def hold_health_to_searches(cluster: Cluster, explained: list[str]) -> Non
         await asyncio.sleep(1)
         is_due = said_at - max(before[-1], excused_at) >= UNEXPLAINED_SECONDS
         while is_due and before[-1] in (after := failing()):
-            assert after[0] < said_at, f"{cluster.judge.failures()[-1]}, but {said + complaint!r}"
+            if after[0] >= said_at:
+                raise Unexplained(f"{cluster.judge.failures()[-1]}, but {said + complaint!r}")
             await asyncio.sleep(0.1)

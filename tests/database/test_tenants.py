@@ -4,13 +4,16 @@ import json
 import os
 import subprocess
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
+import quorate
 
 import tenant_faults as faults
 from harness.paths import ROOT
+from health import Unexplained
 from service import KINDS
-from tenant_seeds import plan, run
+from tenant_seeds import Fault, plan, run
 
 AGENT = "LAB_QUERY_AGENT"
 
@@ -33,6 +36,18 @@ async def test_mixed(work: Path, seed: int, pytestconfig: pytest.Config) -> None
 @pytest.mark.parametrize("kind", KINDS)
 async def test_one_kind(work: Path, kind: str, seed: int, pytestconfig: pytest.Config) -> None:
     await run(work, seed, kind, pytestconfig.getoption("tenants"), plan(seed))
+
+
+@pytest.mark.parametrize(
+    ("fault", "trouble"),
+    [(faults.segments_break, "searches fail"), (faults.fill_the_nodes, "not handed off")],
+)
+async def test_a_silent_health_is_found(
+    work: Path, monkeypatch: pytest.MonkeyPatch, fault: Fault, trouble: str
+) -> None:
+    monkeypatch.setattr(quorate.Operator, "health", AsyncMock(return_value=[]))
+    with pytest.raises(Unexplained, match=trouble):
+        await run(work, 1, "package", 4, [fault])
 
 
 @pytest.mark.gate
