@@ -300,6 +300,25 @@ async def test_idle_tenants_are_released_and_then_nothing_is_sent(work: Path) ->
         assert it.client.calls == calls
 
 
+@pytest.mark.parametrize("call", [pytest.param("search", marks=pytest.mark.gate), "warm"])
+async def test_a_load_that_outlasts_its_call_serves_the_next_search(work: Path, call: str) -> None:
+    async with on_demand(Cluster(work), 2, on_demand_release_after_ms=1000) as it:
+        it.engine.gates["load"].close()
+        async with refused("COLLECTION_NOT_FULLY_LOADED"):
+            if call == "warm":
+                await it.router.warm("t1", timeout=3)
+            else:
+                await found(it.router, "t1", timeout=3)
+        await it.engine.gates["load"].holds()
+        it.engine.gates["load"].open()
+        await until("the load ends", it.engine.held)
+        await it.answers("t2")
+        await until("one that was used later is released", lambda: it.engine.releases[b"t2"])
+        await it.answers("t1")
+        assert it.engine.loads[b"t1"] == 1
+        await until("it is released like any other", lambda: it.engine.releases[b"t1"])
+
+
 async def test_a_steady_group_writes_nothing(work: Path) -> None:
     async with on_demand(Cluster(work), ROOM) as it:
         await it.heat(*names(1, ROOM))

@@ -88,6 +88,8 @@ pub struct Use {
     last: Option<Timestamp>,
     /// The one before the last, also if the collection was released in between.
     previous: Option<Timestamp>,
+    /// A call has waited for its load, and no router has reported its use since.
+    pub is_awaited: bool,
 }
 
 /// Cheap to copy, so that reports need not wait for a plan.
@@ -112,7 +114,7 @@ impl Use {
     pub fn unheard(state: &State, collection: CollectionId, now: Timestamp) -> Self {
         let last = state.is_hot(collection).then_some(now);
         let first = last.map(|it| Timestamp(it.0.saturating_sub(ESTABLISHED_MS)));
-        Self { seen: now, first, last, previous: last }
+        Self { seen: now, first, last, previous: last, is_awaited: false }
     }
 
     /// Takes in a search.
@@ -123,6 +125,13 @@ impl Use {
         }
         self.first = self.first.filter(|_| pause_ms < WORKING_SET_MS).or(Some(now));
         self.seen = now;
+    }
+
+    /// For how long it may be idle while there is room. A load that has outlasted its search waits
+    /// for the next one: otherwise a tenant that is searched rarely would fail every time.
+    pub(crate) fn kept_idle_ms(&self, state: &State) -> u64 {
+        let after_ms = state.number(Setting::OnDemandReleaseAfterMs);
+        if self.is_awaited { after_ms.max(WORKING_SET_MS) } else { after_ms }
     }
 
     /// Takes in that it is being loaded.

@@ -160,7 +160,6 @@ impl Collections {
         }
     }
 
-    /// The search has yet to reach the nodes, so the collection's idle time begins anew.
     fn found(
         &self,
         leader: &LeaderTerm,
@@ -168,7 +167,7 @@ impl Collections {
         mut leaders: v1::GetShardLeadersResponse,
     ) -> v1::LoadOnDemandResponse {
         let collection = CollectionId(leaders.collection_id);
-        leader.demands.note(&view.state, self.0.core.clock.stamp(), &[], &[collection]);
+        leader.demands.note_asked(&view.state, collection, self.0.core.clock.stamp());
         leaders.header = Some(self.0.reads.header(view));
         v1::LoadOnDemandResponse { leaders: Some(leaders), ..Default::default() }
     }

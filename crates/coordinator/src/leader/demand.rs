@@ -1,7 +1,7 @@
 //! Who waits for a marked collection, and which are in use. The leader knows that only from
 //! routers, which tell a new leader the same; the planner decides.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -44,6 +44,8 @@ pub struct Demands {
 #[derive(Debug, Default)]
 struct Heard {
     uses: Uses,
+    /// Those that were being loaded at the last plan.
+    loading: BTreeSet<CollectionId>,
     /// For how many microseconds searches have run since the traffic was last measured.
     ran: BTreeMap<CollectionId, u64>,
     traffic: Traffic,
@@ -99,8 +101,9 @@ impl Demands {
         caller: &Text,
         (now, until): (Timestamp, Timestamp),
     ) -> Result<(), TooMany> {
+        self.note_asked(state, collection, now);
+        self.heard.lock().of(state, collection, now).is_awaited = true;
         if state.load(collection).is_some() {
-            self.note(state, now, &[], &[collection]);
             return Ok(());
         }
         self.heard.lock().of(state, collection, now).loading(now);
@@ -126,6 +129,14 @@ impl Demands {
         waiting.look_at = Some(now);
         self.asked.notify_one();
         Ok(())
+    }
+
+    /// A call has asked for the collection, so its idle time begins anew. That is no use yet: the
+    /// caller may have given up before the answer arrives.
+    pub fn note_asked(&self, state: &State, collection: CollectionId, now: Timestamp) {
+        if state.is_on_demand(collection) {
+            self.heard.lock().of(state, collection, now).seen = now;
+        }
     }
 
     /// Has the planner release marked collections if this command needs their memory.
@@ -159,6 +170,7 @@ impl Demands {
         for (collection, is_search) in all.filter(|(it, _)| state.is_on_demand(*it)) {
             let heard = heard.of(state, collection, now);
             heard.seen = now;
+            heard.is_awaited = false;
             if is_search {
                 heard.searched(state, now);
             }
@@ -223,6 +235,11 @@ impl Demands {
             return Demand { wants, ..Demand::default() };
         }
         let (loading, mut heard) = (demand::being_loaded(state), self.heard.lock());
+        // Idle time begins when a load has ended, not at the last plan before that.
+        let before = std::mem::replace(&mut heard.loading, loading.clone());
+        for &collection in before.difference(&loading).filter(|it| state.is_on_demand(**it)) {
+            heard.of(state, collection, now).seen = now;
+        }
         for collection in loading.into_iter().filter(|it| state.is_on_demand(*it)) {
             let is_first = state.load(collection).is_some_and(|it| it.current.is_none());
             let heard = heard.of(state, collection, now);

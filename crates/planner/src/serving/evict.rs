@@ -13,7 +13,7 @@ use state::loads::demand::{Decision, DemandCommand, ReleaseCause, ScaleCause};
 use state::loads::replica::ReplicaPhase;
 use state::outcome::{Outcome, Rejection};
 use state::serving::command::QueryCommand;
-use state::{Context, State, level};
+use state::{Context, State};
 
 use crate::demand::{self, Heat, Uses};
 use crate::view::View;
@@ -159,6 +159,12 @@ impl<'a> Eviction<'a> {
                 && state.load(collection).is_some_and(|it| it.user_specified))
     }
 
+    /// Whether it has been idle for too long to stay loaded, even with room to spare.
+    pub(super) fn has_idled_out(&self, collection: CollectionId) -> bool {
+        let kept_ms = self.uses.get(&collection).map(|it| it.kept_idle_ms(self.before));
+        self.is_idle(collection) && kept_ms.is_some_and(|ms| self.idle_ms(collection) >= ms)
+    }
+
     pub(super) fn is_cold(&self, collection: CollectionId) -> bool {
         matches!(self.heat(collection), Heat::Cold(..))
     }
@@ -273,7 +279,6 @@ impl<'a> Eviction<'a> {
                 };
                 return drop(self.decide(DemandCommand::Decide { collection, decision }));
             }
-            _ if self.before.level() < level::SCALING => ReleaseCause::RoomFor(other),
             Standing::Large if !victim.is_idle => ReleaseCause::OverShare(other),
             _ if self.is_in_working_set(collection) => ReleaseCause::Displaced(other),
             _ => ReleaseCause::RoomFor(other),

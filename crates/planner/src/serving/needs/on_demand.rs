@@ -230,8 +230,7 @@ pub(in crate::serving) fn sweep(round: &mut Round<'_>) {
     let (state, eviction) = (round.state, &mut round.eviction);
     let after_ms = state.number(Setting::OnDemandReleaseAfterMs);
     for collection in demand::residents(state).filter(|_| after_ms > 0) {
-        let is_due = eviction.is_idle(collection) && eviction.idle_ms(collection) >= after_ms;
-        if is_due && eviction.commands.len() < DECISIONS_MAX {
+        if eviction.has_idled_out(collection) && eviction.commands.len() < DECISIONS_MAX {
             eviction.release(collection, ReleaseCause::Idle);
         }
     }
