@@ -414,7 +414,7 @@ async fn registrations_of_one_process_contest_nothing_in_whatever_order_they_com
     }
     assert!(ask(&group, "health").status.success());
     register(format!("{other}#1")).await.unwrap();
-    register(String::from("of-0.3.0")).await.unwrap();
+    register(String::from("in no known form")).await.unwrap();
     let marks = group.operator().get_timeline(Default::default()).await.unwrap().marks;
     let count = |text: &str| marks.iter().filter(|it| it.text.contains(text)).count();
     let texts = ["registered again", "replaced by another", "restarted, or gave up"];

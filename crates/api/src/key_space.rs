@@ -321,10 +321,12 @@ fn described(state: &State, hash_keys: bool) -> v1::DescribeKeySpaceResponse {
         bytes: keys.bytes(),
         quota_bytes: state.key_quota(),
         member_memory_bytes: state.member_memory().map_or(0, |memory| memory.0),
-        other_bytes: (state.level() >= state::level::WHOLE_STATE).then(|| {
-            let own = [Share::Keys, Share::Leases].map(|share| state.weight_of(share));
-            own.into_iter().fold(state.weight(), u64::saturating_sub)
-        }),
+        other_bytes: Some(
+            [Share::Keys, Share::Leases]
+                .map(|share| state.weight_of(share))
+                .into_iter()
+                .fold(state.weight(), u64::saturating_sub),
+        ),
         frozen: keys.has_alarm(AlarmKind::Corrupt),
         phase: phase.into(),
         source: import.map_or(0, |import| import.source),

@@ -37,29 +37,6 @@ const fn is_apart(size: usize, align: usize) -> bool {
     size == 512 << 10 && align == align_of::<usize>()
 }
 
-/// Among a thousand calls in flight, a block has left the cache before it is used again. Blocks of
-/// one size mostly follow each other at a fixed stride, so the next one can be fetched early.
-#[cfg(target_arch = "x86_64")]
-fn prefetch_next(block: *mut u8, size: usize) {
-    use std::arch::x86_64::{_MM_HINT_T0, _mm_prefetch};
-    use std::cell::Cell;
-
-    const CLASS_BYTES: usize = 16;
-    const CLASSES: usize = 2048 / CLASS_BYTES + 1;
-    const CACHE_LINE_BYTES: usize = 64;
-    // Constant and without a destructor: it never allocates, and is there while a thread exits.
-    thread_local! {
-        static LAST: [Cell<usize>; CLASSES] = const { [const { Cell::new(0) }; CLASSES] };
-    }
-    let last = LAST.with(|last| Some(last.get(size.div_ceil(CLASS_BYTES))?.replace(block.addr())));
-    let Some(last) = last else { return };
-    let next = block.wrapping_add(block.addr().wrapping_sub(last));
-    for offset in (0..size).step_by(CACHE_LINE_BYTES) {
-        // SAFETY: a prefetch takes any address, and never faults.
-        unsafe { _mm_prefetch::<_MM_HINT_T0>(next.wrapping_add(offset).cast()) };
-    }
-}
-
 /// Gives back the pages that lie wholly within a block, but for its first byte's: mimalloc links
 /// its free blocks there.
 ///
@@ -84,10 +61,7 @@ unsafe impl GlobalAlloc for Tight {
             if is_apart(layout.size(), layout.align()) {
                 System.alloc(layout)
             } else {
-                let block = MiMalloc.alloc(layout);
-                #[cfg(target_arch = "x86_64")]
-                prefetch_next(block, layout.size());
-                block
+                MiMalloc.alloc(layout)
             }
         }
     }

@@ -169,7 +169,7 @@ pub(crate) struct KeyFlags {
     /// Bytes of log between two snapshots.
     #[arg(long, value_name = "BYTES")]
     raft_snapshot_every_bytes: Option<String>,
-    /// Where the log is kept: journal, sled or memory.
+    /// Where the log is kept: journal or sled.
     #[arg(long, value_name = "BACKEND")]
     raft_backend: Option<String>,
 }

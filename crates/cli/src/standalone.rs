@@ -85,7 +85,7 @@ pub(crate) async fn run(mut arguments: Standalone, output: &Output) -> Result<()
 
 pub(crate) fn setup(keys: &KeyFlags, request: Request) -> Result<Setup, Failure> {
     let config = Config::from_layers(&keys.layers()?).map_err(key_flags::refused)?;
-    Ok(standalone::setup(&config, request)?)
+    Ok(standalone::setup(&config, request))
 }
 
 /// Ends as a start with the same flags would.

@@ -132,10 +132,7 @@ fn configuration_errors_name_place_key_value_and_what_is_allowed() {
         assert!(reason.contains("flag --member: member = zero: must be a whole"), "{reason}");
         let reason = refused(command(verb).env("QUORATE_RAFT__BACKEND", "rocks"), 2);
         assert!(reason.contains("QUORATE_RAFT__BACKEND"), "{reason}");
-        assert!(
-            reason.contains("raft.backend = rocks: must be journal, sled or memory"),
-            "{reason}"
-        );
+        assert!(reason.contains("raft.backend = rocks: must be journal or sled"), "{reason}");
     }
     let reason = refused(command(&["serve"]).env("QUORATE_MEMBR", "1"), 2);
     assert!(reason.contains("did you mean `QUORATE_MEMBER`?"), "{reason}");

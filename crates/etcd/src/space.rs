@@ -106,8 +106,7 @@ fn judge_memory(
 fn judge_sessions(state: &State, verdict: &mut Verdict) {
     const REVOKE: &str = "stop the client that leaves leases behind, and revoke them";
     let leases = state.keys().lease_count();
-    let most = if state.level() < state::level::WHOLE_STATE { LEASES_MAX } else { ALL_LEASES_MAX };
-    if leases >= most {
+    if leases >= ALL_LEASES_MAX {
         let text = format!("there are {leases} leases, and no more are granted");
         verdict.add(Reason::SessionsRefused, || (text, REVOKE));
     } else if let Some(memory) = state.member_memory().filter(|_| state.refuses_sessions()) {

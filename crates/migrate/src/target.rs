@@ -300,10 +300,9 @@ pub(crate) fn check_leases(count: usize) -> Result<(), Failure> {
 pub(crate) fn check_room(group: &KeySpace, survey: &Survey) -> Result<(), Failure> {
     check_sizes(&survey.sizes)?;
     let keys = survey.keys;
-    let needed = group.other_bytes.map_or(Memory::to_grow(keys.bytes, level::SERVED), |other| {
-        let leases = state::weight::of_leases(survey.leases().count());
-        Memory::to_grow(survey.weight.saturating_add(leases).saturating_add(other), level::KNOWN)
-    });
+    let leases = state::weight::of_leases(survey.leases().count());
+    let weight = survey.weight.saturating_add(leases).saturating_add(group.other_bytes());
+    let needed = Memory::to_grow(weight, level::KNOWN);
     if let (1.., Err(shortage)) =
         (group.member_memory_bytes, Memory(group.member_memory_bytes).covers(needed))
     {

@@ -3,9 +3,9 @@
 
 use input::moments::time;
 use remedy::{Bytes, Command, Remedy, command, remedy};
+use state::State;
 use state::keys::Keys;
 use state::keys::milvus::{QUEUE_TYPE, root_path};
-use state::{State, level};
 
 use crate::losses::Finding;
 use crate::missed::Missed;
@@ -46,8 +46,8 @@ pub fn root_flag(keys: &Keys, root: &[u8]) -> Command {
 pub(crate) fn without_keys(state: &State, root: Option<&[u8]>) -> Remedy {
     let keys = state.keys();
     let flag = match root {
-        Some(root) if state.level() >= level::ROOT_CONSENT => Some(root_flag(keys, root)),
-        _ => keys.milvus_roots().next().map(|_| command!("--another")),
+        Some(root) => Some(root_flag(keys, root)),
+        None => keys.milvus_roots().next().map(|_| command!("--another")),
     };
     remedy!(
         "if its keys are in an etcd, stop it and run `quorate etcd import --from ADDRESSES \

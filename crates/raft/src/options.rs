@@ -119,8 +119,6 @@ pub struct Options {
     pub disk_low_bytes: u64,
     /// The memory of this member.
     pub budget: memory::Budget,
-    /// From this level on a follower tells its leader how much memory it has left.
-    pub headroom_level: u32,
     /// How much a member needs that is to get the machine's state.
     pub needed_memory: NeededMemory,
     /// Bytes of entries kept in memory.
@@ -187,7 +185,6 @@ impl Options {
             log_bound_bytes: 256 << 20,
             disk_low_bytes: 256 << 20,
             budget: memory::Budget::default(),
-            headroom_level: 0,
             needed_memory: NeededMemory(Arc::new(|| 0)),
             cache_bytes: 16 << 20,
             proposals_max: 8192,

@@ -18,8 +18,6 @@ pub enum Refusal {
     InUse(PathBuf),
     #[error("--backup-dir {0} would be lost with the data directory: choose a place outside it")]
     BackupsInside(PathBuf),
-    #[error("raft.backend = memory would lose all data at a stop: leave it unset")]
-    Memory,
     #[error("both {0} and {1} hold a member's data: move one of them away")]
     TwoMembers(PathBuf, PathBuf),
     #[error("{found}: {remedy}", found = .0, remedy = .0.remedy())]
@@ -135,7 +133,7 @@ impl From<Refusal> for Failure {
     fn from(refusal: Refusal) -> Self {
         let code = match &refusal {
             refusal if refusal.is_damage() => Code::Integrity,
-            Refusal::BackupsInside(_) | Refusal::Memory => Code::Usage,
+            Refusal::BackupsInside(_) => Code::Usage,
             Refusal::Io { .. } => Code::Failed,
             Refusal::NoEtcd(_) => Code::NotFound,
             _ => Code::Conflict,

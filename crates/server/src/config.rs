@@ -37,8 +37,6 @@ pub enum Backend {
     Journal,
     /// On disk, in sled, synced before it is acknowledged.
     Sled,
-    /// In memory: everything is lost with the process. For experiments only.
-    Memory,
 }
 
 /// Timers and snapshot cadence of this member. The timers must be alike on all members.
@@ -201,7 +199,6 @@ impl Config {
                 snapshot_every_entries: layers.number("raft.snapshot_every_entries")?,
                 snapshot_every_bytes: layers.number("raft.snapshot_every_bytes")?,
                 backend: match layers.text("raft.backend")?.as_str() {
-                    "memory" => Backend::Memory,
                     "sled" => Backend::Sled,
                     _ => Backend::Journal,
                 },

@@ -36,7 +36,7 @@ pub use descriptors::raise as raise_open_files;
 pub use error::Error;
 pub use node::{Bound, Coordinator};
 pub use state::ids::DEFAULT_GROUP;
-pub use state::level::{KNOWN, ROOT_CONSENT, SERVED};
+pub use state::level::{KNOWN, SERVED};
 /// The table of replicated settings, for those who show it.
 pub use state::settings;
 

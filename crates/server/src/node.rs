@@ -20,7 +20,7 @@ use memory::{Budget, Keeper};
 use net::aside;
 use net::host::{self, Listener};
 use net::tls::MemberTls;
-use raft::{BackendKind, Fault, MemoryDisk, Options, StartError, Timers};
+use raft::{BackendKind, Fault, Options, StartError, Timers};
 use state::State;
 use state::ids::MemberId;
 use tokio::sync::watch;
@@ -75,7 +75,6 @@ pub(crate) fn backend(config: &Config) -> BackendKind {
     match config.raft.backend {
         Backend::Journal => BackendKind::Journal,
         Backend::Sled => BackendKind::Sled,
-        Backend::Memory => BackendKind::Memory(MemoryDisk::default()),
     }
 }
 
@@ -85,7 +84,6 @@ fn options(config: &Config, client: SocketAddr, backend: BackendKind) -> Options
     options.peer_address = config.advertise_peer.clone().unwrap_or_default();
     options.auto_rejoin = config.auto_rejoin;
     options.budget = Budget::new(config.memory_bytes);
-    options.headroom_level = state::level::HEADROOM;
     options.cache_bytes = options.cache_bytes.min(options.budget.buffer_bytes());
     options.dropped_lines = crate::dropped_lines::total_if_recent;
     options.dropped_lines_level = state::level::DROPPED_LINES;

@@ -81,16 +81,6 @@ async fn allow_new(
     output: &Output,
 ) -> Result<(), Failure> {
     let before = describe(operator).await?;
-    // A leader of the last release would pass over the root, and let any Milvus in.
-    let level = operator.get_status(Default::default()).await?.level;
-    if root.is_some() && level < server::ROOT_CONSENT {
-        let reason = format!(
-            "consent for one root path: the group needs level {} and is at {level} \
-             (LEVEL_TOO_LOW) until `quorate member raise-level`",
-            server::ROOT_CONSENT
-        );
-        return Err(Failure::new(Code::Conflict, reason));
-    }
     let root_path = root.clone().map(Into::into);
     let asked = AllowNewMilvusRequest { write: None, another, root_path, accept_loss };
     operator.allow_new_milvus(asked).await.map_err(refused)?;

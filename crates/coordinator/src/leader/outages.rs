@@ -11,7 +11,6 @@ use state::calendar::Calendar;
 use state::command::Command;
 use state::epoch::Timestamp;
 use state::event::{Event, EventRecord};
-use state::level::OUTAGES;
 use tracing::warn;
 
 use super::Parts;
@@ -34,7 +33,7 @@ pub(super) async fn run(parts: Parts, mut settled: Option<Gap>) {
 pub(super) async fn record(parts: &Parts, settled: Option<Gap>) -> Option<Gap> {
     let ago = |at_ms| local_ms(&parts.clock).saturating_sub(at_ms);
     let own = parts.contact.ended().filter(|it| Some(*it) != settled)?;
-    if ago(own.until_ms) > RECENT_MS || parts.views.now().state.level() < OUTAGES {
+    if ago(own.until_ms) > RECENT_MS {
         return Some(own);
     }
     let Gap { from_ms, until_ms } = shared(parts, own).await?;

@@ -154,7 +154,7 @@ impl Guard {
                 if let Some(note) = standstill::note(&state, root, now) {
                     write(core, note).await?;
                 }
-                if reading.is_over(core, &state).await? {
+                if reading.is_over(core).await? {
                     return Ok(());
                 }
             } else if let Some(pause) = match doubt {

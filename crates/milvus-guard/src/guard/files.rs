@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use remedy::{command, remedy};
+use state::State;
 use state::keys::milvus::root_path;
-use state::{State, level};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
@@ -79,8 +79,7 @@ impl Guard {
     /// Whether the keys record all that the files show about this Milvus, as far as this member
     /// knows.
     pub(super) fn has_compared_files(&self, state: &State, root: &[u8]) -> bool {
-        let Some(files) = self.files.as_ref().filter(|_| state.level() >= level::MILVUS_FILES)
-        else {
+        let Some(files) = &self.files else {
             return true;
         };
         let mut compared = files.compared.lock();

@@ -18,7 +18,6 @@ use proto::members::answered::Answer;
 use proto::members::asked::Call;
 use state::keys::milvus::root_path;
 use state::keys::record::KeyRevision;
-use state::{State, level};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -124,10 +123,9 @@ impl<'a> Wait<'a> {
     }
 
     /// Asks the leader once, and fails when the wait has lasted too long.
-    pub(super) async fn is_over(&mut self, core: &Core, state: &State) -> Result<bool, Status> {
+    pub(super) async fn is_over(&mut self, core: &Core) -> Result<bool, Status> {
         let mut asked = of_caller(root_path(self.root), false);
         match self.step {
-            _ if state.level() < level::MILVUS_STARTS => {}
             Step::TakesId(id) => asked.taken_id = Bytes::copy_from_slice(id),
             Step::Collects => asked.collects = true,
         }

@@ -4,12 +4,12 @@
 
 use alloc::vec::Vec;
 
+use state::State;
 use state::ids::{CollectionId, NodeId};
 use state::items::candidate::{NotItemCandidate, TRIES_MAX};
 use state::items::{Item, ItemKey, Place};
 use state::loads::replica::{Priority, Replica, ReplicaPhase};
 use state::settings::Setting;
-use state::{State, level};
 
 use super::evict::{Claim, Need};
 use super::ledger::Ranking;
@@ -364,11 +364,7 @@ impl Round<'_> {
         // What has failed again and again is too large, and must not empty one node after another.
         let is_hopeless = state.trouble(key).is_some_and(|it| it.attempts > TRIES_MAX);
         let is_relieved = nodes.iter().any(|node| self.eviction.leaving(*node) > 0);
-        if state.level() >= level::SCALING
-            && state.has_demand_marks()
-            && !is_hopeless
-            && !is_relieved
-        {
+        if state.has_demand_marks() && !is_hopeless && !is_relieved {
             let lacks = nodes.into_iter().map(|node| (node, bytes.max(1))).collect();
             self.eviction.clear_node(&Need { claim: Claim::Idle, ..unit.need(state) }, &lacks);
         }

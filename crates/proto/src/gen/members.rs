@@ -51,7 +51,7 @@ pub mod asked {
         /// A `FirstLogin`.
         #[prost(bytes, tag = "17")]
         FirstLogin(::prost::bytes::Bytes),
-        /// From level 10 on: a meta root. Have its keys been compared with Milvus' files?
+        /// A meta root. Have its keys been compared with Milvus' files?
         #[prost(bytes, tag = "19")]
         FilesCompared(::prost::bytes::Bytes),
     }
@@ -171,10 +171,10 @@ pub struct ConfigRead {
     /// False: the member only asks about it.
     #[prost(bool, tag = "3")]
     pub has_happened: bool,
-    /// From level 10 on: a process at the address takes this server id.
+    /// A process at the address takes this server id.
     #[prost(bytes = "bytes", tag = "4")]
     pub taken_id: ::prost::bytes::Bytes,
-    /// From level 10 on: it becomes the coordinator that collects garbage. With `has_happened`, that
+    /// It becomes the coordinator that collects garbage. With `has_happened`, that
     /// was judged.
     #[prost(bool, tag = "5")]
     pub collects: bool,
@@ -217,7 +217,6 @@ pub mod to_member {
         Recall(super::Recall),
         #[prost(message, tag = "3")]
         RollCall(super::RollCall),
-        /// From level 10 on.
         #[prost(message, tag = "4")]
         TellGap(super::TellGap),
         /// From level 11 on.

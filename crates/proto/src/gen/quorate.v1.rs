@@ -12446,7 +12446,7 @@ pub struct DescribeKeySpaceResponse {
     /// The memory of the smallest member; 0: it limits nothing.
     #[prost(uint64, tag = "20")]
     pub member_memory_bytes: u64,
-    /// What the state takes of that beside keys and leases. Absent: only keys count, as at level 9.
+    /// What the state takes of that beside keys and leases.
     #[prost(uint64, optional, tag = "21")]
     pub other_bytes: ::core::option::Option<u64>,
     /// `milvus.storage` of the member that answers; empty: it is not set.
@@ -16611,7 +16611,7 @@ pub enum UserRole {
     Keys = 6,
     /// Only metrics and probes.
     Metrics = 5,
-    /// Finds and loads collections for searches, and sees no key. Needs behaviour level 10.
+    /// Finds and loads collections for searches, and sees no key.
     Route = 7,
     Read = 1,
     Worker = 2,

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::stream::{self, Stream, StreamExt};
@@ -12,7 +11,6 @@ use proto::raft::v1::AppendResponse;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
-use crate::options::Options;
 use crate::replica::Replica;
 use crate::transport::wire;
 use crate::types::AppendResult;
@@ -32,8 +30,7 @@ pub struct Watcher {
 pub(crate) fn response(replica: &Replica, result: &AppendResult) -> AppendResponse {
     let is_watched = Arc::strong_count(&replica.watchers) > 1;
     let log_samples = wire::encode_hint(result);
-    let Options { budget, level, headroom_level, .. } = &replica.options;
-    let headroom_bytes = budget.headroom().filter(|_| level.load(Relaxed) >= *headroom_level);
+    let headroom_bytes = replica.options.budget.headroom();
     let record = wire::encode_append_result(result);
     AppendResponse { record, is_watched, log_samples, headroom_bytes }
 }

@@ -161,9 +161,8 @@ const MEMBER: Section<Entry> = Section {
         key(
             "raft.backend",
             "How the log is stored. `journal` is Quorate's own format, and `sled` is an embedded \
-             database. `memory` loses everything when the process ends. At a start, an \
-             existing log is moved to the store that is set.",
-            "Leave it at `journal`. Choose `sled` or `memory` only for experiments.",
+             database. At a start, an existing log is moved to the store that is set.",
+            "Leave it at `journal`. Choose `sled` only for experiments.",
         ),
     ],
 };

@@ -146,12 +146,7 @@ pub const KEYS: &[Key] = &[
         "33554432",
         "bytes of log between two snapshots",
     ),
-    key(
-        "raft.backend",
-        Kind::Choice(&["journal", "sled", "memory"]),
-        "journal",
-        "where the log is kept; memory loses everything with the process",
-    ),
+    key("raft.backend", Kind::Choice(&["journal", "sled"]), "journal", "where the log is kept"),
 ];
 
 impl Key {

@@ -24,7 +24,7 @@ use tracing::warn;
 use self::backups::Backups;
 pub(crate) use self::membership::first_leader;
 use self::nearby::EtcdNearby;
-use crate::config::{AccessConfig, Backend, Config};
+use crate::config::{AccessConfig, Config};
 use crate::{Bound, Error};
 
 /// Keys of the configuration with other defaults than under `serve`.
@@ -51,7 +51,7 @@ pub async fn run(
     reloads: impl Stream<Item = AccessConfig>,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), Error> {
-    let setup = setup(config, options.take_over.clone())?;
+    let setup = setup(config, options.take_over.clone());
     let mut volume = Volume::lock(&setup, &options.backup_dir).await?;
     let mut shutdown = std::pin::pin!(shutdown);
     tokio::select! {
@@ -98,13 +98,8 @@ pub async fn run(
 }
 
 /// What its volume has to know of this configuration.
-///
-/// # Errors
-/// When the configuration would keep nothing on a volume.
-pub fn setup(config: &Config, mut request: Request) -> Result<Setup, Refusal> {
-    if config.raft.backend == Backend::Memory {
-        return Err(Refusal::Memory);
-    }
+#[must_use]
+pub fn setup(config: &Config, mut request: Request) -> Setup {
     let access = match (&config.tls, config.access.requires_login) {
         (Some(_), requires_login) if requires_login || !config.insecure => Access::Certificates,
         (_, true) => Access::Login,
@@ -113,7 +108,7 @@ pub fn setup(config: &Config, mut request: Request) -> Result<Setup, Refusal> {
     request.etcd.memory_bytes = config.memory_bytes;
     let me = membership::advertised(config, config.peer_listen, config.client_listen);
     let (root, backup_to) = (config.data_dir.clone(), config.backup.to.clone());
-    Ok(Setup { root, me, backup_to, access, has_tls: config.tls.is_some(), request })
+    Setup { root, me, backup_to, access, has_tls: config.tls.is_some(), request }
 }
 
 /// What it does while it runs.

@@ -53,7 +53,7 @@ pub(crate) const UNDO: u32 = 8;
 /// From here on there is the role `metrics`.
 pub(crate) const METRICS_ROLE: u32 = 8;
 /// From here on there is the role `route`.
-pub const ROUTE_ROLE: u32 = 10;
+pub(crate) const ROUTE_ROLE: u32 = 10;
 /// From here on there are etcd's users, and roles with permissions on ranges of keys.
 pub(crate) const ETCD_AUTH: u32 = 8;
 /// From here on a death counts against the items that the node was loading, and a node can report
@@ -68,29 +68,23 @@ pub(crate) const MEMORY: u32 = 9;
 /// From here on collections can be loaded on demand.
 pub(crate) const ON_DEMAND: u32 = 9;
 /// From here on a consent for a new Milvus can name its root path.
-pub const ROOT_CONSENT: u32 = 10;
+pub(crate) const ROOT_CONSENT: u32 = 10;
 /// From here on the delete of a schema, a partition, a database or a position in Milvus' log is a
 /// loss, and that of a list of files which Milvus has replaced is none.
-pub const MILVUS_PARTS: u32 = 10;
-/// Members tell the leader of each start of a Milvus process, not only of its reads.
-pub const MILVUS_STARTS: u32 = 10;
-/// Followers ask their leader whether it has compared Milvus' keys with its files.
-pub const MILVUS_FILES: u32 = 10;
-/// Followers tell their leader how much memory they have left.
-pub const HEADROOM: u32 = 10;
+pub(crate) const MILVUS_PARTS: u32 = 10;
 /// From here on the record of a trial always goes with its node.
 pub(crate) const TRIALS_END: u32 = 10;
 /// From here on the whole state counts towards the members' memory, of which it gets most.
-pub const WHOLE_STATE: u32 = 10;
+pub(crate) const WHOLE_STATE: u32 = 10;
 /// From here on a put cannot bring back a segment that a writer has removed, or a dropped channel.
 pub(crate) const RETIRED: u32 = 10;
 /// The replicas of a collection on demand follow its searches and the number of nodes, and the
 /// memory of one that is released counts as free.
-pub const SCALING: u32 = 10;
+pub(crate) const SCALING: u32 = 10;
 /// From here on the death of a writer counts against the data channels that it has just got.
 pub(crate) const SUSPECT_CHANNELS: u32 = 10;
-/// From here on members tell when they last had no leader, and outages are recorded.
-pub const OUTAGES: u32 = 10;
+/// From here on outages are recorded.
+pub(crate) const OUTAGES: u32 = 10;
 /// From here on a late registration cannot end a newer session of the same process.
 pub(crate) const ORDERED_SESSIONS: u32 = 10;
 /// From here on a restored group lists no garbage before somebody consents.

@@ -68,7 +68,7 @@ fn the_roles_below_read_keep_their_places_and_wait_for_their_levels() {
     use UserRole::{Administer, Keys, Metrics, Operate, Read, Route, Worker};
     in_order(&[Read, Worker, Operate, Administer, Metrics, Keys, Route]);
     assert!([Keys, Metrics, Route, Read].is_sorted_by(|one, next| one < next));
-    for (role, level) in [(Metrics, 8), (Route, level::ROUTE_ROLE)] {
+    for (role, level) in [(Metrics, 8), (Route, 10)] {
         for command in [
             AccessCommand::AddUser { name: name("m"), role, credential: Credential::Certificate },
             AccessCommand::UpdateUser { name: name("a"), role: Some(role), credential: None },

@@ -5,7 +5,7 @@ use state::ids::{CollectionId, GroupName};
 use state::loads::demand::{Decision, DemandCommand, ReleaseCause, ScaleCause};
 use state::loads::replica::Replica;
 use state::serving::command::QueryCommand;
-use state::{State, level, limits};
+use state::{State, limits};
 
 use super::on_demand::{Growth, grow};
 use crate::demand::{self, Traffic};
@@ -14,7 +14,7 @@ use crate::serving::round::Round;
 
 pub(in crate::serving) fn serve(round: &mut Round<'_>, traffic: &Traffic) {
     let state = round.state;
-    for collection in demand::residents(state).filter(|_| state.level() >= level::SCALING) {
+    for collection in demand::residents(state) {
         // What this round has decided about it comes first, and so does its first load.
         let load = state.load(collection).filter(|it| it.current.is_some());
         if load.is_none() || round.eviction.state.load(collection) != load {

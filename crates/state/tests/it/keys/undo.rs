@@ -97,9 +97,9 @@ fn lost_logs_and_dropped_rows_wait_for_level_9() {
 #[test]
 fn the_parts_of_a_collection_and_the_consent_for_one_root_wait_for_level_10() {
     let records = [&RECORDS[..], &OF_LEVEL_9, &OF_LEVEL_10].concat();
-    for (level, name) in [(9, "parts-level-9"), (level::ROOT_CONSENT, "parts-level-10")] {
+    for (level, name) in [(9, "parts-level-9"), (10, "parts-level-10")] {
         let kinds = play(level, &records, name);
-        assert_eq!(kinds.contains("MilvusAllowedAt"), level >= level::ROOT_CONSENT);
+        assert_eq!(kinds.contains("MilvusAllowedAt"), level >= 10);
     }
 }
 
