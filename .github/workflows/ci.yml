@@ -65,9 +65,8 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { processor: x86_64, runner: ubuntu-24.04, dist: --pgo, package: "" }
-          # The tests that train the profile run on x86-64 only.
-          - { processor: aarch64, runner: ubuntu-24.04-arm, dist: "", package: --archive-only }
+          - { processor: x86_64, runner: ubuntu-24.04, package: "" }
+          - { processor: aarch64, runner: ubuntu-24.04-arm, package: --archive-only }
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 180
     container:
@@ -83,7 +82,7 @@ jobs:
       - run: micromamba create --yes --prefix /opt/python --channel conda-forge "python=$PYTHON"
       - run: echo /opt/python/bin >> "$GITHUB_PATH"
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: cargo xtask dist ${{ matrix.dist }}
+      - run: cargo xtask dist
       - run: target/dist/handout/quorate dev --drill all
       - run: cargo xtask package ${{ matrix.package }}
       - uses: actions/upload-artifact@v4.6.2

@@ -1,5 +1,5 @@
 //! The tests that judge how much a group gets done by the wall clock. They need an idle machine and
-//! an optimised build, so `cargo test` leaves them to `cargo xtask ci full group/timed`.
+//! an optimised build, so `cargo test` leaves them to `cargo xtask ci soak group/timed`.
 
 mod bench;
 mod drills;

@@ -9,6 +9,7 @@ use anyhow::{Context, bail};
 
 use crate::background::Background;
 use crate::omission::{self, LeftOut};
+use crate::stamp::Stamp;
 use crate::workspace::{Workspace, run as run_command};
 use crate::{
     build, codegen, database, deploy, documented, etcd, manual, milvus, page, settings_page, tests,
@@ -86,6 +87,9 @@ pub(crate) struct Part {
     /// End before the step whose name begins so
     #[arg(long, value_name = "STEP")]
     before: Option<String>,
+    /// For `.ci/run`, which has taken the earlier steps itself
+    #[arg(long, hide = true, requires = "from")]
+    completes: bool,
 }
 
 impl Part {
@@ -105,6 +109,7 @@ impl Part {
 /// Stops at the first step that fails, and names it in the last line.
 pub(crate) fn run(workspace: &Workspace, quick: bool, part: &Part) -> anyhow::Result<()> {
     let steps = part.of(if quick { QUICK } else { ALL })?;
+    let commit = unchanged_commit(workspace);
     let (begin, mut times, mut running) = (Instant::now(), Vec::new(), Vec::new());
     for (name, work) in steps {
         println!("=== {name}");
@@ -127,17 +132,30 @@ pub(crate) fn run(workspace: &Workspace, quick: bool, part: &Part) -> anyhow::Re
     for (name, background) in running {
         times.push(awaited(name, background)?);
     }
-    let gate = if quick || steps.len() < ALL.len() { "a part of the gate" } else { "gate" };
+    let is_whole = !quick && (steps.len() == ALL.len() || part.completes);
+    let gate = if is_whole { "gate" } else { "a part of the gate" };
     println!();
     times.iter().for_each(|step| println!("{}", step.line));
     println!(
-        "\nNot in the gate: the long suites and the upgrades; see `cargo xtask ci full --list`."
+        "\nNot in the gate: `cargo xtask ci release --list` and `cargo xtask ci soak --list`."
     );
     let omitted: Vec<_> = times.into_iter().filter_map(|step| step.omitted).collect();
     omission::report(&omitted, omission::allowed().as_deref()).context(gate)?;
     let seconds = begin.elapsed().as_secs_f64();
     println!("{gate}: passed in {seconds:.0} s; steps left out: {}", omitted.len());
-    Ok(())
+    let commit = commit.filter(|it| is_whole && unchanged_commit(workspace).as_ref() == Some(it));
+    commit.map_or(Ok(()), |commit| passed(workspace, commit).remake(|| Ok(())))
+}
+
+/// Says that the whole gate has passed on this commit, so that a release need not repeat it.
+pub(crate) fn passed(workspace: &Workspace, commit: String) -> Stamp {
+    Stamp::new(workspace.target.join("gate/passed"), commit)
+}
+
+/// None: a file differs from the last commit, or there is no repository.
+fn unchanged_commit(workspace: &Workspace) -> Option<String> {
+    workspace.git(&["status", "--porcelain"]).ok().filter(String::is_empty)?;
+    workspace.git(&["rev-parse", "HEAD"]).ok()
 }
 
 fn awaited(name: &str, background: Background) -> anyhow::Result<Ended> {

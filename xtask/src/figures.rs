@@ -13,7 +13,7 @@ const ETCD: (&str, &str) = ("LAB_ETCD", "3.7.4");
 pub(crate) fn run(workspace: &Workspace, is_archive: bool) -> anyhow::Result<()> {
     let program = if is_archive {
         let program = dist::binary(workspace);
-        ensure!(program.exists(), "run `cargo xtask dist --pgo` first");
+        ensure!(program.exists(), "run `cargo xtask dist` first");
         program
     } else {
         workspace.release_program()?

@@ -1,6 +1,6 @@
 //! Builds the fuzzer, runs its targets side by side, and says what came of each.
 //! The targets are in `tests/fuzz`; their corpora stay in the build directory for the next run.
-//! Called by `cargo xtask fuzz` and `ci full`, never by the gate.
+//! Called by `cargo xtask fuzz` and the soak, never by the gate.
 
 use std::fs::{self, File};
 use std::path::Path;

@@ -15,7 +15,6 @@ mod dist;
 mod documented;
 mod etcd;
 mod figures;
-mod full;
 mod fuzz;
 mod glibc;
 mod installation;
@@ -30,6 +29,7 @@ mod release;
 mod released;
 mod settings_page;
 mod stamp;
+mod suites;
 mod tests;
 mod tidy;
 mod tools;
@@ -195,8 +195,10 @@ enum Command {
 enum Tier {
     /// Only format, tidy, clippy, unit tests and a few seeds of the simulations
     Quick(ci::Part),
-    /// The suites that are too long for the gate, and the upgrades, on the release build
-    Full(full::Options),
+    /// The suites that a release has to pass, on the release build
+    Release(suites::Release),
+    /// The other long suites, with new seeds: those that are named, or have waited longest
+    Soak(suites::Soak),
 }
 
 fn main() -> ExitCode {
@@ -216,13 +218,14 @@ fn main() -> ExitCode {
 fn run(command: &Command) -> anyhow::Result<()> {
     let mut workspace = Workspace::find()?;
     if let Command::Ci { tier, .. } = command {
-        let is_full = matches!(tier, Some(Tier::Full(_)));
-        workspace.build = if is_full { Build::Optimised } else { Build::Linted };
+        let is_long = matches!(tier, Some(Tier::Release(_) | Tier::Soak(_)));
+        workspace.build = if is_long { Build::Optimised } else { Build::Linted };
     }
     match command {
         Command::Ci { tier: None, part } => ci::run(&workspace, false, part),
         Command::Ci { tier: Some(Tier::Quick(part)), .. } => ci::run(&workspace, true, part),
-        Command::Ci { tier: Some(Tier::Full(options)), .. } => full::run(&workspace, options),
+        Command::Ci { tier: Some(Tier::Release(it)), .. } => suites::run_release(&workspace, it),
+        Command::Ci { tier: Some(Tier::Soak(it)), .. } => suites::run_soak(&workspace, it),
         Command::Test { arguments } => tests::matching(&workspace, arguments),
         Command::Tidy => tidy::check(&workspace),
         Command::Walls { without_planner: false } => walls::check(&workspace),

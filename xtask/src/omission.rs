@@ -1,5 +1,5 @@
 //! Tests that a machine cannot run: how they say so, and when that fails a run.
-//! Used by the gate, by `ci full` and by the commands that they start.
+//! Used by the gate, by the long suites and by the commands that they start.
 
 use std::{env, fmt};
 

@@ -1,6 +1,6 @@
 //! Profile-guided optimisation: builds an instrumented program, puts it under load, and builds it
 //! again with the counts. A request runs through a thousand functions, so their layout matters.
-//! Called by `cargo xtask dist --pgo` and by release.
+//! Called by `cargo xtask dist --pgo`.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -92,7 +92,7 @@ impl<'a> Pgo<'a> {
     }
 
     /// It lies beside the binary, so that it goes when a build without a profile replaces that.
-    pub(crate) fn optimised(&self) -> Stamp {
+    fn optimised(&self) -> Stamp {
         self.after_training(dist::binary(self.workspace).with_file_name(".made-from"))
     }
 

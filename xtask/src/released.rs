@@ -1,5 +1,5 @@
 //! Finds the binaries of earlier releases, or builds them once from their commits.
-//! Used by `upgrade` and `ci full`.
+//! Used by `upgrade` and the long suites.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::PermissionsExt;

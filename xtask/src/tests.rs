@@ -9,7 +9,7 @@ use anyhow::{Context, bail, ensure};
 use crate::build::{self, Program};
 use crate::workspace::{Workspace, run};
 
-/// The target that only `ci full` runs.
+/// The target that only the soak runs.
 const TIMED: &str = "timed";
 /// What the quick gate runs of the simulations.
 const QUICK: [&str; 2] = ["sim::nothing_forbidden", "query_sim::loaded_collections"];

@@ -11,10 +11,9 @@ use clap::ValueEnum;
 
 use crate::milvus::PROGRAM;
 use crate::omission::{self, LeftOut};
-use crate::pgo::Pgo;
 use crate::stamp::Stamp;
 use crate::workspace::{Workspace, run as run_command};
-use crate::{advisories, changelog, dist, full, package};
+use crate::{advisories, changelog, ci, dist, package, suites};
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -34,34 +33,28 @@ enum Step {
     Advisories,
     /// Commit the changelog and the versions of crates, wheel and chart
     Version,
-    /// Build a binary that counts what it runs
-    Instrument,
-    /// Put it under load, and merge the counts into a profile
-    Train,
-    /// Build the binary with that profile
-    Optimise,
+    /// Build the binary
+    Build,
     /// Pack the archive, the wheel and the chart
     Package,
-    /// Run the suites of `ci full` that have not passed on this binary
+    /// Run the release suites that have not passed for this version
     Test,
-    /// Run the gate on the commit that is to be tagged
+    /// Run the gate on the commit that is to be tagged, unless it has passed on that
     Gate,
-    /// Tag the commit, with the checksums and all that was left out
+    /// Tag the commit, with the checksums, the builds on which the suites passed, and all omissions
     Tag,
 }
 
 struct Release<'a> {
     workspace: &'a Workspace,
     options: &'a Options,
-    /// Of the stamps.
-    folder: PathBuf,
 }
 
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> anyhow::Result<()> {
     version::may_become(workspace, &options.version)?;
-    let release = Release { workspace, options, folder: workspace.target.join("dist/steps") };
-    fs::create_dir_all(&release.folder)?;
-    let lock = File::create(release.folder.join("lock"))?;
+    let release = Release { workspace, options };
+    fs::create_dir_all(&workspace.target)?;
+    let lock = File::create(workspace.target.join("release.lock"))?;
     lock.try_lock().context("another release is being made in this checkout")?;
     for step in Step::value_variants() {
         if options.only.is_empty() || options.only.contains(step) {
@@ -83,20 +76,17 @@ impl Release<'_> {
         match step {
             Step::Advisories => omission::demand_allowed(self.advisories()?.as_slice()),
             Step::Version => version::commit(workspace, version),
-            Step::Instrument | Step::Train | Step::Optimise if binary.is_some() => Ok(()),
-            Step::Instrument => Pgo::new(workspace)?.instrument(),
-            Step::Train => Pgo::new(workspace)?.train(),
-            Step::Optimise => Pgo::new(workspace)?.optimise(),
+            Step::Build if binary.is_some() || self.binary().is_ok() => Ok(()),
+            Step::Build => dist::run(workspace, false),
             Step::Package => {
                 let all = package::Options { binary: Some(self.binary()?), archive_only: false };
                 package::run(workspace, &all)?;
                 self.packed()?.remake(|| Ok(()))
             }
-            Step::Test => self.tested()?.remake(|| {
-                let binary = self.binary()?;
-                full::keep_passes_of(workspace, &binary)?;
-                run_command(workspace.xtask(&["ci", "full", "--resume"]).env(PROGRAM, binary))
-            }),
+            Step::Test => {
+                let mut suites = workspace.xtask(&["ci", "release", "--resume"]);
+                run_command(suites.env(PROGRAM, self.binary()?))
+            }
             Step::Gate => self.gated()?.make(|| run_command(&mut workspace.xtask(&["ci"]))),
             Step::Tag => self.tag(),
         }
@@ -116,7 +106,7 @@ impl Release<'_> {
         let binary = if let Some(given) = &self.options.binary {
             std::path::absolute(given)?
         } else {
-            demand("optimise", Pgo::new(workspace)?.optimised().is_current())?;
+            demand("build", dist::binary(workspace).exists())?;
             dist::binary(workspace)
         };
         let commit =
@@ -134,27 +124,28 @@ impl Release<'_> {
         Ok(Stamp::new(package::folder(self.workspace).join(".made-from"), inputs))
     }
 
-    fn tested(&self) -> anyhow::Result<Stamp> {
-        Ok(Stamp::new(self.folder.join("tested"), self.workspace.sha256(&self.binary()?)?))
-    }
-
     fn gated(&self) -> anyhow::Result<Stamp> {
-        Ok(Stamp::new(self.folder.join("gated"), self.workspace.git(&["rev-parse", "HEAD"])?))
+        Ok(ci::passed(self.workspace, self.workspace.git(&["rev-parse", "HEAD"])?))
     }
 
     fn tag(&self) -> anyhow::Result<()> {
         let (workspace, version, binary) = (self.workspace, &self.options.version, self.binary()?);
         demand("version", changelog::is_assembled(workspace, version)?)?;
         demand("package", self.packed()?.is_current())?;
-        demand("test", self.tested()?.is_current())?;
         demand("gate", self.gated()?.is_current())?;
-        let mut omitted = full::not_passed_on(workspace, &binary)?;
+        let passes = suites::release_passes(workspace)?;
+        let missing = passes.iter().filter(|(_, passed)| passed.is_none());
+        let reason = || LeftOut("it has not passed; the step `test` runs it".into());
+        let mut omitted = Vec::from_iter(missing.map(|(name, _)| (name.clone(), reason())));
         // Once more, because days may have passed since the first step.
         omitted.extend(self.advisories()?);
         omitted.extend(package::unportable(workspace, &binary)?);
         omission::demand_allowed(&omitted)?;
 
         let mut message = format!("Quorate {version}\n\n{}\n", package::checksums(workspace)?);
+        message.extend(
+            passes.iter().filter_map(|(name, it)| Some(format!("{name}: {}\n", it.as_ref()?))),
+        );
         message.extend(omitted.iter().map(|(name, why)| format!("Left out: {name}: {}\n", why.0)));
         workspace.git(&["tag", "--annotate", &format!("v{version}"), "--message", &message])?;
         let packages = package::folder(workspace);

@@ -3,11 +3,12 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs};
 
 use anyhow::{Context, bail};
 
-use super::suites::Suite;
+use super::suite::Suite;
 use crate::milvus::{self, PROGRAM};
 use crate::workspace::Workspace;
 use crate::{build, fuzz, released, tests};
@@ -50,7 +51,10 @@ impl<'a> Commands<'a> {
         for word in arguments {
             command.arg(match word.strip_prefix('@') {
                 Some("new") => self.program()?,
-                Some(commit) => released::binary(workspace, released::folder().as_deref(), commit)?,
+                Some("last") => {
+                    released::binary(workspace, released::folder().as_deref(), released::LAST)?
+                }
+                Some(other) => new_seeds(other.trim_start_matches("seeds:").parse()?)?.into(),
                 None => word.into(),
             });
         }
@@ -79,10 +83,17 @@ impl<'a> Commands<'a> {
         } else {
             self.workspace.release_program()?
         };
-        let copy = released::keep(target.join("full"), |part| {
+        let copy = released::keep(target.join("suites"), |part| {
             let copied = fs::copy(&source, part).map(drop);
             copied.with_context(|| format!("cannot copy {}", source.display()))
         })?;
         Ok(self.program.insert(copy).clone())
     }
+}
+
+/// So many in a row, as `FIRST-LAST`. They go up by one each second.
+#[expect(clippy::disallowed_methods, reason = "no run is to repeat an earlier one")]
+fn new_seeds(count: u64) -> anyhow::Result<String> {
+    let first = 1 + SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs() % 1_000_000_000;
+    Ok(format!("{first}-{}", first + count - 1))
 }

@@ -6,12 +6,15 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
-use std::time::Instant;
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, anyhow};
 
-use super::suites::{Load, Suite};
+use super::suite::{Load, Suite};
 use crate::omission::{LEFT_OUT, LeftOut};
+
+/// What a suite is taken to need until it has run once.
+const USUAL_TIME: Duration = Duration::from_mins(3);
 
 pub(super) struct Job<'a> {
     pub(super) suite: &'a Suite,
@@ -25,6 +28,12 @@ pub(super) enum Outcome {
 }
 
 type Outcomes<'a> = anyhow::Result<Vec<(&'a Suite, Outcome)>>;
+
+/// Whatever its outcome was.
+pub(super) struct LastRun {
+    ended: SystemTime,
+    pub(super) took: Duration,
+}
 
 pub(super) struct Records {
     pub(super) folder: PathBuf,
@@ -41,6 +50,29 @@ impl Records {
     pub(super) fn passed(&self, suite: &Suite) -> Option<String> {
         let record = fs::read_to_string(self.record(suite)).ok()?;
         record.strip_prefix(&format!("{}\n", suite.line)).map(str::to_owned)
+    }
+
+    pub(super) fn last_run(&self, suite: &Suite) -> Option<LastRun> {
+        let file = self.timing(suite);
+        let took = Duration::from_secs(fs::read_to_string(&file).ok()?.parse().ok()?);
+        Some(LastRun { ended: file.metadata().ok()?.modified().ok()?, took })
+    }
+
+    pub(super) fn note_run(&self, suite: &Suite, took: Duration) -> anyhow::Result<()> {
+        Ok(fs::write(self.timing(suite), took.as_secs().to_string())?)
+    }
+
+    /// As many as fit into this time one after the other, and at least one. Those that have never
+    /// run come first.
+    pub(super) fn longest_waiting(&self, mut all: Vec<Suite>, time: Duration) -> Vec<Suite> {
+        all.sort_by_cached_key(|suite| self.last_run(suite).map(|it| it.ended));
+        let mut planned = Duration::ZERO;
+        let fitting = all.iter().take_while(|suite| {
+            planned += self.last_run(suite).map_or(USUAL_TIME, |it| it.took);
+            planned <= time
+        });
+        all.truncate(fitting.count().max(1));
+        all
     }
 
     /// The suites to run. All their records go first: a run that is interrupted and resumed must
@@ -88,10 +120,12 @@ impl Records {
     }
 
     fn run_one(&self, Job { suite, mut command }: Job<'_>) -> anyhow::Result<Outcome> {
-        println!("=== {}", suite.name);
+        let words = Vec::from_iter(command.get_args().map(|it| it.to_string_lossy()));
+        println!("=== {}: {}", suite.name, words.join(" "));
         let (log, begin) = (File::create(self.log(suite))?, Instant::now());
         command.stdout(log.try_clone()?).stderr(log);
         let status = command.status().with_context(|| format!("cannot start {}", suite.name))?;
+        self.note_run(suite, begin.elapsed())?;
         let seconds = begin.elapsed().as_secs();
         let (verdict, outcome) = if status.success() {
             let verdict = format!("passed on {} in {seconds} s", self.build);
@@ -105,6 +139,10 @@ impl Records {
         };
         println!("--- {}: {verdict}", suite.name);
         Ok(outcome)
+    }
+
+    fn timing(&self, suite: &Suite) -> PathBuf {
+        self.folder.join(format!("{}.seconds", suite.name))
     }
 
     fn record(&self, suite: &Suite) -> PathBuf {
@@ -148,5 +186,26 @@ mod tests {
         suites[2].line.push_str(" --longer");
         assert_eq!(due(&suites, true), ["a/fails", "a/omitted", "a/passes", "b/killed"]);
         assert_eq!([due(&suites, false).len(), due(&suites, true).len()], [5, 5]);
+    }
+
+    #[test]
+    fn a_soak_takes_what_has_waited_longest_and_fits() {
+        let folder = tempfile::tempdir().unwrap();
+        let records = Records { folder: folder.path().into(), build: "abc".into() };
+        let all =
+            || Vec::from(["recent", "old", "never"].map(|it| Suite::new(it, Load::Light, "")));
+        for (suite, ended_s) in all().iter().zip([2_000, 1_000]) {
+            records.note_run(suite, Duration::from_mins(10)).unwrap();
+            let ended = SystemTime::UNIX_EPOCH + Duration::from_secs(ended_s);
+            File::open(records.timing(suite)).unwrap().set_modified(ended).unwrap();
+        }
+        let chosen = |minutes| {
+            let chosen = records.longest_waiting(all(), Duration::from_mins(minutes));
+            Vec::from_iter(chosen.into_iter().map(|it| it.name)).join(" ")
+        };
+        assert_eq!(
+            [1, 12, 13, 23].map(chosen),
+            ["never", "never", "never old", "never old recent"]
+        );
     }
 }
