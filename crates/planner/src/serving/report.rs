@@ -414,7 +414,7 @@ impl fmt::Display for QueryWaiting {
 }
 
 impl QueryWaiting {
-    /// The line with the name of its collection beside the id.
+    /// The line with the name of its collection in place of the id.
     #[must_use]
     pub fn with_name(&self, state: &state::State) -> alloc::string::String {
         let name = self.collection.and_then(|id| state.collection(id)).map(|it| it.name.as_str());
@@ -426,11 +426,10 @@ impl QueryWaiting {
         if (self.collection, self.replica, self.node, self.item) == (None, None, None, None) {
             return write!(f, "{}", self.why);
         }
-        if let Some(collection) = self.collection {
-            write!(f, "{collection} ")?;
-        }
         if let Some(name) = name {
-            write!(f, "{name:?} ")?;
+            write!(f, "collection {name:?} ")?;
+        } else if let Some(collection) = self.collection {
+            write!(f, "{collection} ")?;
         }
         if let Some(replica) = self.replica {
             write!(f, "{replica} ")?;
