@@ -16,6 +16,8 @@ WRONG = "etcdserver: authentication failed, invalid user ID or password"
 DENIED = "etcdserver: permission denied"
 NAMELESS = "etcdserver: user name is empty"
 RENEWED = "keepalived with TTL"
+# By default a login may take 2 s, which is too short for a password on a busy machine.
+PATIENT = ["--dial-timeout=20s", "--command-timeout=20s"]
 
 
 class Users:
@@ -50,7 +52,7 @@ class Users:
 
     def command(self, who: list[str], line: str, member: int) -> list[str]:
         endpoints = self.group.endpoint(member)
-        return [str(ETCDCTL), f"--endpoints={endpoints}", *who, *line.split()]
+        return [str(ETCDCTL), f"--endpoints={endpoints}", *PATIENT, *who, *line.split()]
 
     def says(self, who: list[str], line: str, text: str, member: int = 1) -> str:
         command = self.command(who, line, member)
@@ -75,7 +77,7 @@ class Users:
             (self.login("by-password", "mistyped"), WRONG),
             (self.login("stranger", PASSWORD), WRONG),
             (self.login("reader", self.token), WRONG),
-            (["--command-timeout=300ms"], "Error:"),  # without TLS
+            (["--dial-timeout=2s", "--command-timeout=300ms"], "Error:"),  # without TLS
         ]:
             self.says(who, "put key refused", text)
         self.says(self.reader, "get key", "key\nby-certificate\n")
