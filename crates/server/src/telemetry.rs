@@ -8,6 +8,7 @@ use api::ApiContext;
 use coordinator::access::{Gate, refusal};
 use coordinator::verdict::findings::Verdict;
 use prometheus_client::metrics::gauge::ConstGauge;
+use state::State;
 use state::node::NodeStatus;
 
 use self::page::Page;
@@ -23,17 +24,19 @@ pub(crate) mod table;
 /// The numbers of this coordinator, as text.
 pub(crate) fn render(api: &ApiContext, verdict: &Verdict) -> Result<String, std::fmt::Error> {
     let mut page = Page::default();
+    // One view for the whole page, or its series would contradict each other.
+    let view = api.core.views.now();
     health(&mut page, verdict);
     access(&mut page, &api.core.gate);
     memory(&mut page, &api.core.budget);
     raft(&mut page, api);
-    state(&mut page, api);
+    state(&mut page, api, &view.state);
     latencies(&mut page, api);
-    keys(&mut page, api);
-    query::render(&mut page, api);
-    milvus::render(&mut page, api);
+    keys(&mut page, &view.state);
+    query::render(&mut page, api, &view.state);
+    milvus::render(&mut page, api, &view);
     leader(&mut page, api);
-    cleanups(&mut page, api);
+    cleanups(&mut page, api, &view.state);
     let (open, allowed) = descriptors::count();
     page.value(clients::OPEN_FILES, open);
     page.value(clients::OPEN_FILES_MAX, allowed);
@@ -151,10 +154,9 @@ fn counters(page: &mut Page, counters: &raft::Counters) {
     page.value(group::RAFT_LOG_SYNC_MAX_MICROSECONDS, counters.sync_max_us);
 }
 
-fn state(page: &mut Page, api: &ApiContext) {
-    let view = api.core.views.now();
-    page.value(group::STATE_REVISION, view.state.revision().0);
-    let counts = view.state.counts();
+fn state(page: &mut Page, api: &ApiContext, state: &State) {
+    page.value(group::STATE_REVISION, state.revision().0);
+    let counts = state.counts();
     let phases = [
         ("buffered", counts.buffered),
         ("to_watch", counts.to_watch),
@@ -166,14 +168,13 @@ fn state(page: &mut Page, api: &ApiContext) {
     let statuses =
         [("up", NodeStatus::Up), ("stopping", NodeStatus::Stopping), ("down", NodeStatus::Down)];
     let nodes = statuses.map(|(name, status)| {
-        let count = api.core.history.ended.nodes_with(&view.state, status);
+        let count = api.core.history.ended.nodes_with(state, status);
         (name, u64::try_from(count).unwrap_or(u64::MAX))
     });
     page.values(workers::NODES, nodes);
 }
 
-fn keys(page: &mut Page, api: &ApiContext) {
-    let state = api.core.views.now().state;
+fn keys(page: &mut Page, state: &State) {
     let keys = state.keys();
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     page.value(clients::KEYS, number(keys.len()));
@@ -202,8 +203,7 @@ fn leader(page: &mut Page, api: &ApiContext) {
     page.values(workers::MOVES_REFUSED, totals.refusals.lock().clone());
 }
 
-fn cleanups(page: &mut Page, api: &ApiContext) {
-    let state = api.core.views.now().state;
+fn cleanups(page: &mut Page, api: &ApiContext, state: &State) {
     let number = |count: usize| u64::try_from(count).unwrap_or(u64::MAX);
     page.value(workers::CLEANERS, number(state.cleaners().count()));
     let streams = api.core.leading().map_or(0, |leader| leader.cleaners.count());

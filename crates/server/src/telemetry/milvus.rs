@@ -2,6 +2,7 @@
 //! be tens of thousands.
 
 use api::ApiContext;
+use coordinator::view::View;
 use milvus_guard::Milvus;
 use prometheus_client::metrics::gauge::ConstGauge;
 use proto::v1::MilvusOverview;
@@ -9,9 +10,8 @@ use proto::v1::MilvusOverview;
 use super::Page;
 use super::table::clients;
 
-pub(super) fn render(page: &mut Page, api: &ApiContext) {
-    let view = api.core.views.now();
-    let found = Milvus::find(&view.state, api.core.time(&view), "");
+pub(super) fn render(page: &mut Page, api: &ApiContext, view: &View) {
+    let found = Milvus::find(&view.state, api.core.time(view), "");
     let heard = found.into_iter().map(|milvus| milvus.heard(Some(api.core.hearing())));
     let mut all = Vec::from_iter(heard.map(|milvus| milvus.checkup().overview));
     // Two roots may be shown alike, and a series must not appear twice.

@@ -12,13 +12,12 @@ use state::node::{Node, NodeStatus, Role};
 use super::Page;
 use super::table::workers;
 
-pub(super) fn render(page: &mut Page, api: &ApiContext) {
-    let state = api.core.views.now().state;
-    catalogue(page, &state);
-    items(page, api, &state);
-    nodes(page, &state);
-    each_worker(page, &state);
-    demands(page, api, &state);
+pub(super) fn render(page: &mut Page, api: &ApiContext, state: &State) {
+    catalogue(page, state);
+    items(page, api, state);
+    nodes(page, state);
+    each_worker(page, state);
+    demands(page, api, state);
     let proxies = api.proxies.load(Ordering::Relaxed);
     page.value(workers::PROXIES, proxies);
     page.value(workers::SESSION_STRAY_ITEMS, api.stray_items.load(Ordering::Relaxed));
