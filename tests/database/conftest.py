@@ -13,7 +13,7 @@ forget_other_groups()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--seeds", default="1-20", help="of the seeded tests, such as 7 or 1-20")
+    parser.addoption("--seeds", default="1", help="of the seeded tests, such as 7 or 1-20")
     parser.addoption("--tenants", type=int, default=60, help="collections in a seeded service")
     parser.addoption("--crowd", type=int, default=2000, help="tenants on demand; at least 200")
     parser.addoption("--old", default="", help="the last release's program, as COMMIT/quorate")

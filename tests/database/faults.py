@@ -1,4 +1,4 @@
-"""The faults of the seeded runs. Each returns when it has ended."""
+"""Faults of the example's machines. Each returns when it has ended."""
 
 import asyncio
 import shutil

@@ -1,7 +1,6 @@
 """One seeded run of a service for many tenants."""
 
 import dataclasses
-import itertools
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
@@ -14,15 +13,13 @@ from vectordb.store import Config
 
 Fault = Callable[[Service, Random], Awaitable[None]]
 
-ALWAYS = [
+ALL = [
     faults.drain,
     faults.compact_and_change_leader,
     faults.move_names,
     faults.create_what_exists,
     faults.drop_and_create,
     faults.go_cold,
-]
-OTHERS = [
     faults.a_load_crashes,
     faults.a_load_fails,
     faults.fill_the_nodes,
@@ -31,14 +28,10 @@ OTHERS = [
     faults.a_query_crashes,
     faults.segments_break,
 ]
-# There are 21, ordered so that any seven in a row have each fault.
-PAIRS = [
-    (OTHERS[at], OTHERS[(at + step) % 7]) for step, at in itertools.product((3, 2, 1), range(7))
-]
 
 
 def plan(seed: int) -> list[Fault]:
-    return Random(seed).sample([*ALWAYS, *PAIRS[seed % len(PAIRS)]], len(ALWAYS) + 2)
+    return Random(seed).sample(ALL, len(ALL))
 
 
 async def run(

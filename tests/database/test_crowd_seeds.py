@@ -44,6 +44,31 @@ async def kill_the_leader(it: Crowd, random: Random) -> None:
     await kill(it, [await it.cluster.leader()], random.uniform(1, 3))
 
 
+async def kill_the_leader_and_both(it: Crowd, random: Random) -> None:
+    names = [await it.cluster.leader(), random.choice(it.nodes), random.choice(WRITERS)]
+    await kill(it, names, random.uniform(0, 3))
+
+
+async def lose_a_node(it: Crowd, random: Random) -> None:
+    """It stays away until the group has ended its session."""
+    name = random.choice(it.nodes)
+    it.cluster.kill(name)
+    await until(f"the group gives {name} up", lambda: it.cluster.is_empty(name), PATIENT)
+    await it.cluster.restart(name)
+
+
+async def drain_a_node(it: Crowd, random: Random) -> None:
+    name = random.choice(it.nodes)
+    await it.operator.drain(name)
+    await until(f"{name} is empty", lambda: it.cluster.is_empty(name), PATIENT)
+    await it.operator.undrain(name)
+
+
+async def change_the_leader(it: Crowd, random: Random) -> None:
+    """The new one sends all directives again."""
+    await it.cluster.cli("member", "transfer-leader")
+
+
 async def lose_the_quorum(it: Crowd, random: Random) -> None:
     await kill(it, random.sample(MEMBERS, 2), ABSENT_SECONDS)
 
@@ -67,14 +92,19 @@ async def cut_a_router_off(it: Crowd, random: Random) -> None:
         await asyncio.sleep(seconds)
 
 
+# Four seeds in a row have each of them.
 KINDS = [
     kill_a_node_and_a_writer,
     kill_the_leader,
-    lose_the_quorum,
     suspend_a_node,
+    lose_the_quorum,
+    drain_a_node,
     suspend_a_writer,
     suspend_the_leader,
+    lose_a_node,
     cut_a_router_off,
+    kill_the_leader_and_both,
+    change_the_leader,
 ]
 
 
@@ -108,7 +138,8 @@ async def run(work: Path, seed: int, count: int, faults: int, is_idle: bool = Tr
 
         it.searches.clear()
         async with mixing(changes):
-            for fault in random.sample(KINDS, faults):
+            chosen = [KINDS[(seed * faults + at) % len(KINDS)] for at in range(faults)]
+            for fault in random.sample(chosen, faults):
                 print(f"{time.strftime('%X')} {fault.__name__}")
                 await fault(it, random)
                 await asyncio.sleep(random.uniform(0, 2))

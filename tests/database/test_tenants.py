@@ -28,13 +28,8 @@ def agent() -> None:
 
 
 @pytest.mark.usefixtures("agent")
-async def test_mixed(work: Path, seed: int, pytestconfig: pytest.Config) -> None:
-    await run(work, seed, "mixed", pytestconfig.getoption("tenants"), plan(seed))
-
-
-@pytest.mark.usefixtures("agent")
-@pytest.mark.parametrize("kind", KINDS)
-async def test_one_kind(work: Path, kind: str, seed: int, pytestconfig: pytest.Config) -> None:
+@pytest.mark.parametrize("kind", ["mixed", *KINDS])
+async def test_all_faults(work: Path, kind: str, seed: int, pytestconfig: pytest.Config) -> None:
     await run(work, seed, kind, pytestconfig.getoption("tenants"), plan(seed))
 
 

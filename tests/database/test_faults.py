@@ -1,4 +1,4 @@
-"""Seeded faults under inserts, deletes, compaction and searches."""
+"""Faults of machines under the example's inserts, deletes, compaction and searches."""
 
 import asyncio
 import dataclasses
@@ -21,8 +21,9 @@ from judge import WrongAnswer
 
 Fault = Callable[[Cluster, Random], Awaitable[None]]
 
-ALWAYS = [faults.kill_query_node, faults.suspend_writer]
-OTHERS = [
+ALL = [
+    faults.kill_query_node,
+    faults.suspend_writer,
     faults.kill_and_restart,
     faults.suspend_query_node,
     faults.drain,
@@ -30,19 +31,17 @@ OTHERS = [
     faults.lose_quorum,
     faults.restore,
 ]
-# There are 20, so 20 seeds in a row have each once.
-TRIPLES = list(itertools.combinations(OTHERS, 3))
 RECOVERY_SECONDS, UNEXPLAINED_SECONDS = 15.0, 5.0
 CAUSES = {"worker_silent", "collection_unreadable", "no_quorum", "no_group", "commit_stalled"}
 
 
-async def test_faults(work: Path, seed: int) -> None:
+async def test_all_faults(work: Path, seed: int) -> None:
     await run(work, seed, plan(seed))
 
 
 @pytest.mark.gate
 async def test_two_faults(work: Path) -> None:
-    await run(work, 2, ALWAYS, watch_seconds=0)
+    await run(work, 2, ALL[:2], watch_seconds=0)
 
 
 @pytest.mark.parametrize("hole", ["view", "publication"])
@@ -63,7 +62,7 @@ async def test_a_silent_health_is_found(work: Path, monkeypatch: pytest.MonkeyPa
 
 
 def plan(seed: int) -> list[Fault]:
-    return Random(seed).sample([*ALWAYS, *TRIPLES[seed % len(TRIPLES)]], 5)
+    return Random(seed).sample(ALL, len(ALL))
 
 
 async def run(
