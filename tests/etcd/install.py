@@ -1,6 +1,6 @@
-"""Installs what the tests beside a real etcd need, into one folder: `install.py FOLDER [TEST]`.
+"""Installs what the tests beside a real etcd need, into one folder: `install.py FOLDER [FILE...]`.
 
-Some tests need more, which is installed only when they are named. Debian's etcd is always
+Some files need more, which is installed only when they are named. Debian's etcd is always
 installed; another version is built when LAB_ETCD names it.
 """
 
@@ -11,7 +11,16 @@ from pathlib import Path
 from harness import programs
 from harness.checks import Failed
 from harness.go import go_build, sources
-from harness.installers import Part, conda_forge, debian_source, install, make_alone, pip, run
+from harness.installers import (
+    Part,
+    conda_forge,
+    debian_source,
+    install,
+    is_named,
+    make_alone,
+    pip,
+    run,
+)
 from harness.omission import LeftOut
 from reference import BUILT, PACKAGED, VERSION
 
@@ -77,16 +86,18 @@ def patroni(folder: Path) -> None:
 
 
 if __name__ == "__main__":
-    more = {"patroni": patroni, "kubernetes": programs.kubernetes}
-    more |= dict.fromkeys(["import", "import-faults", "move-tenants", "replay"], old_etcd)
-    more["volumes"] = more["damage"] = old_etcd
-    named = [part for test, part in more.items() if test in sys.argv[2:]]
-    install(Path(__file__), etcd, *named)
+    moves = ("test_import", "test_move_tenants", "test_replay", "test_volumes", "test_damage")
+    more: dict[Part, tuple[str, ...]] = {
+        patroni: ("test_patroni",),
+        programs.kubernetes: ("test_kubernetes",),
+        old_etcd: moves,
+    }
+    install(Path(__file__), etcd, *(part for part, files in more.items() if is_named(*files)))
     for version in BUILT:
-        if version == VERSION or {"auth", "damage"} & set(sys.argv[2:]):
+        if version == VERSION or is_named("test_auth.py", "test_damage"):
             build(f"etcd-{version}", partial(built_etcd, version), MODULE.with_name(version))
-    if "move-tenants" in sys.argv[2:]:
+    if is_named("test_move_tenants"):
         made_from = sources(TENANT_MODULE) + TENANT.read_text()
         make_alone(Path(sys.argv[1]).absolute() / "tenant", tenant, made_from)
-    if "robustness" in sys.argv[2:]:
+    if is_named("test_robustness"):
         build("checker", checker, CHECKER)

@@ -22,12 +22,11 @@ STORES: dict[str, type[Quorate | Etcd]] = {"quorate": Quorate, "etcd": Etcd}
 CALM_S, SLOW_SYNC_S = 7, 0.04
 
 
-def use_reference() -> str:
-    """Has the harness start the chosen etcd instead of Debian's 3.5, and returns its version."""
+def use_reference() -> None:
+    """Has the harness start the chosen etcd instead of Debian's 3.5."""
     is_there = ETCD.exists() and etcd_version(ETCD.parent) == VERSION
     require(is_there, f"{ETCD} is not etcd {VERSION}; run install.py with the same LAB_ETCD")
     Etcd.programs = PROGRAMS["3.5"] = ETCD.parent
-    return VERSION
 
 
 def etcd_version(programs: Path) -> str:

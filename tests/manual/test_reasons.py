@@ -7,11 +7,11 @@ from harness.paths import ROOT
 from harness.remedies import commands
 
 MEMBERS, KEYS = "stores/test_member_remedies.py", "stores/test_key_remedies.py"
-ADVICE, COLLECTIONS = "milvus/lab/backup/advice.py", "database/test_remedies.py"
+ADVICE, COLLECTIONS = "milvus/test_lost_volumes.py", "database/test_remedies.py"
 
 # The reason, a file in tests/, and a function there that causes it and runs what is printed.
 TESTED = [
-    ("member_shut_out", ADVICE, "lost_volume_of_three"),
+    ("member_shut_out", ADVICE, "test_one_volume_of_three"),
     ("member_shut_out", MEMBERS, "test_a_member_is_empty_for_the_second_time"),
     ("member_shut_out", MEMBERS, "test_a_member_runs_on_an_old_volume"),
     ("member_shut_out", MEMBERS, "test_member_shut_out_has_moved"),
@@ -20,10 +20,10 @@ TESTED = [
     ("member_shut_out", MEMBERS, "test_member_shut_out_by_a_fence_joins_the_new_group"),
     ("member_shut_out", MEMBERS, "test_member_shut_out_by_a_mistaken_recovery"),
     ("old_member_running", MEMBERS, "test_old_member_running"),
-    ("no_group", ADVICE, "all_volumes_lost"),
+    ("no_group", ADVICE, "test_all_volumes"),
     ("no_group", MEMBERS, "test_no_group_is_founded"),
     ("no_group", MEMBERS, "test_no_group_joins_one"),
-    ("no_quorum", ADVICE, "lost_quorum"),
+    ("no_quorum", ADVICE, "test_the_volumes_of_the_quorum"),
     ("no_quorum", "manual/test_verdicts.py", "test_one_verdict_and_its_remedy"),
     ("quota_full", KEYS, "test_the_quota_is_raised"),
     ("alarm_raised", KEYS, "test_alarm_raised_by_a_freeze"),
@@ -43,10 +43,10 @@ TESTED = [
     ("quota_low", KEYS, "test_the_quota_is_raised"),
     ("importing", KEYS, "test_a_move_is_finished"),
     ("importing", KEYS, "test_a_move_is_given_up"),
-    ("milvus_segments_lost", "milvus/lab/moving/slips.py", "slip"),
+    ("milvus_segments_lost", "milvus/test_slips.py", "slip"),
     ("milvus_segments_lost", "milvus/lab/backup/woodpecker.py", "restore_as_printed"),
     ("milvus_segments_lost", KEYS, "test_milvus_segments_lost_on_purpose"),
-    ("milvus_keys_outdated", "milvus/lab/moving/guards.py", "old_beside_a_silent_backup"),
+    ("milvus_keys_outdated", "milvus/test_guards.py", "test_old_beside_a_silent_backup"),
     ("milvus_keys_outdated", "milvus/lab/files/guarded.py", "old_volumes"),
     (
         "milvus_storage_unseen",

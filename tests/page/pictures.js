@@ -1,5 +1,5 @@
 // Takes and checks pictures of every view while a real Milvus loses a process.
-// tests/milvus/lab/page.py runs it, and kills the process when it prints `kill`.
+// tests/milvus/test_pictures.py runs it, and kills the process when it prints `kill`.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";

@@ -23,7 +23,7 @@ pub(crate) enum Build {
     /// The same with clippy as the compiler, as in `.ci/run`: `cargo clippy` beside a build would
     /// check all code and all dependencies a second time.
     Linted,
-    /// For the long suites.
+    /// For the soak.
     Optimised,
 }
 

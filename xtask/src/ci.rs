@@ -11,21 +11,20 @@ use crate::background::Background;
 use crate::omission::{self, LeftOut};
 use crate::stamp::Stamp;
 use crate::workspace::{Workspace, run as run_command};
-use crate::{
-    build, codegen, database, deploy, documented, etcd, manual, milvus, page, settings_page, tests,
-    tidy, walls,
-};
+use crate::{build, codegen, documented, page, pytest, settings_page, tests, tidy, walls};
 
 #[derive(Clone, Copy)]
 enum Work {
     Check(fn(&Workspace) -> anyhow::Result<()>),
+    /// A folder of tests/, and the arguments for pytest.
+    Pytest(&'static str),
     /// It gets the processor time that later steps leave, which mostly wait for timers and disks.
     Beside(fn(&Workspace) -> anyhow::Result<Command>),
     /// The same at the usual priority: it mostly waits, but has leases to renew.
     Abreast(fn(&Workspace) -> anyhow::Result<Command>),
 }
 
-use Work::{Abreast, Beside, Check};
+use Work::{Abreast, Beside, Check, Pytest};
 
 type Step = (&'static str, Work);
 
@@ -44,11 +43,10 @@ const BUILD: Step = ("build and clippy", Check(build_and_lint));
 const ALL: &[Step] = &[
     FORMAT,
     TIDY,
-    ("installation of Milvus", Beside(|workspace| Ok(milvus::installer(workspace, "milvus")))),
-    ("installation of promtool", Beside(|workspace| Ok(milvus::installer(workspace, "deploy")))),
-    ("installation of etcd", Beside(|workspace| Ok(milvus::installer(workspace, "etcd")))),
-    ("installation for the manual", Beside(|it| Ok(milvus::installer(it, "manual")))),
-    ("python environment", Beside(|workspace| Ok(workspace.xtask(&["python-env"])))),
+    ("installation of Milvus", Beside(|workspace| Ok(pytest::installer(workspace, "milvus")))),
+    ("installation of promtool", Beside(|workspace| Ok(pytest::installer(workspace, "deploy")))),
+    ("installation of etcd", Beside(|workspace| Ok(pytest::installer(workspace, "etcd")))),
+    ("installation for the manual", Beside(|it| Ok(pytest::installer(it, "manual")))),
     ("lints of Python", Beside(|workspace| Ok(workspace.xtask(&["python-lint"])))),
     ("lints of workflows", Beside(|workspace| Ok(workspace.xtask(&["workflow-lint"])))),
     ("walls", Check(walls::check)),
@@ -62,12 +60,13 @@ const ALL: &[Step] = &[
     ("the slow Rust tests", Check(tests::slow)),
     ("documented commands exist", Check(documented::check)),
     ("docs/settings.md is fresh", Check(settings_page::check)),
-    ("the examples in the manual", Check(|workspace| manual::run(workspace, &[]))),
-    ("the example database", Abreast(database::gate)),
-    ("samples for deployment", Check(|workspace| deploy::run(workspace, &[]))),
+    ("the examples in the manual", Pytest("manual")),
+    ("the example database", Abreast(|workspace| pytest::in_gate(workspace, "database -m gate"))),
+    ("the harness", Pytest("e2e")),
+    ("samples for deployment", Pytest("deploy")),
     ("the page in Chromium", Check(page::check)),
-    ("the answers of etcd 3.5", Check(etcd::check)),
-    ("a real etcdctl and Milvus", Check(milvus::check)),
+    ("the answers of etcd 3.5", Pytest("etcd -m gate --calls 1000")),
+    ("a real etcdctl and Milvus", Pytest("milvus -m gate -n 2")),
 ];
 
 const QUICK: &[Step] = &[
@@ -116,6 +115,7 @@ pub(crate) fn run(workspace: &Workspace, quick: bool, part: &Part) -> anyhow::Re
         let start = Instant::now();
         match work {
             Check(check) => times.push(verdict(name, check(workspace), start)?),
+            Pytest(line) => times.push(verdict(name, pytest::check(workspace, line), start)?),
             Beside(command) | Abreast(command) => {
                 let niceness = if matches!(work, Beside(_)) { 19 } else { 0 };
                 let spawn = |it| Background::start(workspace, name, &it, niceness);

@@ -1,10 +1,10 @@
-//! Measures the published figures beside the newest etcd: tests/etcd/figures.py, on an optimised
-//! program. Called by `cargo xtask figures`.
+//! Measures the published figures beside the newest etcd: tests/etcd/test_figures.py, on an
+//! optimised program. Called by `cargo xtask figures`.
 
 use anyhow::ensure;
 
 use crate::dist;
-use crate::milvus::{PROGRAM, install, installer, with_harness};
+use crate::pytest::PROGRAM;
 use crate::workspace::{self, Workspace};
 
 const ETCD: (&str, &str) = ("LAB_ETCD", "3.7.4");
@@ -18,8 +18,7 @@ pub(crate) fn run(workspace: &Workspace, is_archive: bool) -> anyhow::Result<()>
     } else {
         workspace.release_program()?
     };
-    let python = install(installer(workspace, "etcd").envs([ETCD]), "etcd")?;
-    let mut command = with_harness(workspace, &python, "etcd");
-    command.args(["tests/etcd/run.py", "figures"]).args(is_archive.then_some("--archive"));
+    let mut command = workspace.xtask(&["etcd", "test_figures.py", "--publish", "-s"]);
+    command.args(is_archive.then_some("--archive"));
     workspace::run(command.envs([ETCD]).env(PROGRAM, program))
 }

@@ -3,8 +3,8 @@
 
 use anyhow::Context;
 
-use crate::milvus::{PROGRAM, interpreter, judge, own_program};
 use crate::package;
+use crate::pytest::{PROGRAM, interpreter, judge, own_program};
 use crate::workspace::{Workspace, emptied};
 
 pub(crate) const WAYS: [&str; 2] = ["archive", "git"];

@@ -9,21 +9,17 @@ mod build;
 mod changelog;
 mod ci;
 mod codegen;
-mod database;
-mod deploy;
 mod dist;
 mod documented;
-mod etcd;
 mod figures;
 mod fuzz;
 mod glibc;
 mod installation;
-mod manual;
-mod milvus;
 mod omission;
 mod package;
 mod page;
 mod pgo;
+mod pytest;
 mod python;
 mod release;
 mod released;
@@ -104,53 +100,20 @@ enum Command {
     PythonEnv,
     /// Checks style and types of all Python sources
     PythonLint,
-    /// Installs what the tests with a real Milvus need; prints their interpreter
-    MilvusEnv,
-    /// Runs a test with a real Milvus or etcdctl; `--help` lists them
-    #[command(disable_help_flag = true)]
-    Milvus {
-        /// The test and its flags
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
-        arguments: Vec<String>,
-    },
-    /// Runs a test of the etcd port beside a real etcd; `--help` lists them
-    #[command(disable_help_flag = true)]
-    Etcd {
-        /// The test and its flags
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true, required = true)]
-        arguments: Vec<String>,
-    },
+    /// Tests with a real Milvus or etcdctl
+    Milvus(pytest::Arguments),
+    /// Tests the etcd port beside a real etcd
+    Etcd(pytest::Arguments),
     /// Tests the manifests, units, alert rules and dashboard in deploy/
-    Deploy {
-        /// For pytest, such as `-k outage`; `--all` adds the slow tests
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    Deploy(pytest::Arguments),
     /// Runs the Helm chart and the manifests on real kubelets; needs root
-    Containers {
-        /// For pytest, such as `test_upgrades.py`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    Containers(pytest::Arguments),
     /// Runs the examples of the manual, and compares what they print with the pages
-    Manual {
-        /// For pytest, such as `-k repair`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    Manual(pytest::Arguments),
     /// Backs up to a real MinIO and SeaweedFS, and to mocks of other stores
-    Stores {
-        /// For pytest, such as `-k seaweedfs`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    Stores(pytest::Arguments),
     /// Tests the Python package and the example database under faults
-    #[command(disable_help_flag = true)]
-    Database {
-        /// For pytest, such as `test_seeds.py -k test_faults --seeds 7`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
+    Database(pytest::Arguments),
     /// Lints the page, and tests it in headless Chromium
     Page {
         /// Instead, photograph every view beside a real Milvus, or time it in a large group
@@ -218,8 +181,9 @@ fn main() -> ExitCode {
 fn run(command: &Command) -> anyhow::Result<()> {
     let mut workspace = Workspace::find()?;
     if let Command::Ci { tier, .. } = command {
-        let is_long = matches!(tier, Some(Tier::Release(_) | Tier::Soak(_)));
-        workspace.build = if is_long { Build::Optimised } else { Build::Linted };
+        // The Rust tests of a release only drive the release build, so those of the gate will do.
+        let is_soak = matches!(tier, Some(Tier::Soak(_)));
+        workspace.build = if is_soak { Build::Optimised } else { Build::Linted };
     }
     match command {
         Command::Ci { tier: None, part } => ci::run(&workspace, false, part),
@@ -241,17 +205,13 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::SettingsPage { check: true } => settings_page::check(&workspace),
         Command::PythonEnv => python::print(&workspace),
         Command::PythonLint => python::lint(&workspace),
-        Command::MilvusEnv => milvus::print(&workspace),
-        Command::Milvus { arguments } => {
-            let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-            milvus::run(&workspace, &arguments)
-        }
-        Command::Etcd { arguments } => etcd::run(&workspace, arguments),
-        Command::Database { arguments } => database::run(&workspace, arguments),
-        Command::Deploy { arguments } => deploy::run(&workspace, arguments),
-        Command::Containers { arguments } => python::run_suite(&workspace, "containers", arguments),
-        Command::Manual { arguments } => manual::run(&workspace, arguments),
-        Command::Stores { arguments } => python::run_suite(&workspace, "stores", arguments),
+        Command::Milvus(it) => pytest::run(&workspace, "milvus", &it.words),
+        Command::Etcd(it) => pytest::run(&workspace, "etcd", &it.words),
+        Command::Database(it) => pytest::run(&workspace, "database", &it.words),
+        Command::Deploy(it) => pytest::run(&workspace, "deploy", &it.words),
+        Command::Containers(it) => pytest::run(&workspace, "containers", &it.words),
+        Command::Manual(it) => pytest::run(&workspace, "manual", &it.words),
+        Command::Stores(it) => pytest::run(&workspace, "stores", &it.words),
         Command::Page { part: None } => page::check(&workspace),
         Command::Page { part: Some(part) } if part == "scale" => page::scale(&workspace),
         Command::Page { part: Some(_) } => page::pictures(&workspace),

@@ -4,8 +4,8 @@
 
 use std::process::Command;
 
-use crate::milvus::{self, PROGRAM};
 use crate::omission::LeftOut;
+use crate::pytest::{self, PROGRAM};
 use crate::workspace::{Workspace, output, run};
 
 const FOLDER: &str = "tests/page";
@@ -25,7 +25,7 @@ pub(crate) fn scale(workspace: &Workspace) -> anyhow::Result<()> {
 
 fn in_browser(workspace: &Workspace, script: &str) -> anyhow::Result<()> {
     install_chromium(workspace)?;
-    let program = milvus::own_program(workspace, false)?;
+    let program = pytest::own_program(workspace, false)?;
     run(npm(workspace, script).envs(program.map(|it| (PROGRAM, it))))
 }
 
@@ -33,13 +33,7 @@ fn in_browser(workspace: &Workspace, script: &str) -> anyhow::Result<()> {
 pub(crate) fn pictures(workspace: &Workspace) -> anyhow::Result<()> {
     install_packages(workspace)?;
     install_chromium(workspace)?;
-    for scene in ["failover", "query-node"] {
-        let mut command = milvus::interpreter(workspace, "milvus")?;
-        command.args(["-m", "lab.page", scene]).arg(workspace.target.join("page").join(scene));
-        command.envs(milvus::own_program(workspace, false)?.map(|it| (PROGRAM, it)));
-        milvus::judge("page", "pictures", command.status()?)?;
-    }
-    Ok(())
+    pytest::run(workspace, "milvus", &["test_pictures.py".into()])
 }
 
 fn install_packages(workspace: &Workspace) -> anyhow::Result<()> {

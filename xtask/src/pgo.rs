@@ -9,7 +9,7 @@ use std::{env, fs};
 
 use anyhow::{Context, ensure};
 
-use crate::milvus::{PROGRAM, interpreter};
+use crate::pytest::{self, PROGRAM, UNTIMED};
 use crate::stamp::Stamp;
 use crate::workspace::{Workspace, emptied, output, run};
 use crate::{dist, glibc, tools};
@@ -33,7 +33,7 @@ const BENCHMARKS: [&str; 5] = [
     "bench query --segments 50000 --failover-trials 1",
 ];
 /// Of tests/etcd, for ranges, transactions, leases and old revisions.
-const TESTS: [&str; 2] = ["compare --seeds 1 --calls 2000", "scale --keys 100000 --only quorate"];
+const TESTS: [&str; 2] = ["test_compare.py", "test_scale.py --keys 100000 --only quorate"];
 
 /// The three steps. Each is skipped if it was completed for the same sources.
 pub(crate) struct Pgo<'a> {
@@ -51,7 +51,7 @@ impl<'a> Pgo<'a> {
         self.instrumented().make(|| {
             // What can be missing is found out before the long builds.
             profdata(self.workspace)?;
-            interpreter(self.workspace, "etcd").context("the training needs an etcd")?;
+            pytest::interpreter(self.workspace, "etcd").context("the training needs an etcd")?;
             fs::copy(self.compile(&INSTRUMENT)?, self.folder.join("quorate"))?;
             Ok(())
         })
@@ -153,10 +153,7 @@ fn train(
     // The figures of an instrumented program would mislead, and must not fail a test.
     let count = |command: &mut Command, line: &str| {
         eprintln!("training: {line}");
-        run(command
-            .env("LLVM_PROFILE_FILE", counters)
-            .env("LAB_JUDGE_SPEED", "0")
-            .stdout(Stdio::null()))
+        run(command.env("LLVM_PROFILE_FILE", counters).envs([UNTIMED]).stdout(Stdio::null()))
     };
     let mut etcd = Some(workspace.target.join("etcd/etcd/usr/bin/etcd"));
     for line in BENCHMARKS {
@@ -164,8 +161,8 @@ fn train(
         count(bench.current_dir(folder).args(line.split(' ')).args(etcd.take()), line)?;
     }
     for line in TESTS {
-        let mut test = interpreter(workspace, "etcd")?;
-        count(test.arg("tests/etcd/run.py").args(line.split(' ')).env(PROGRAM, program), line)?;
+        let mut test = pytest::command(workspace, "etcd", &Vec::from_iter(line.split(' ')))?;
+        count(test.env(PROGRAM, program), line)?;
     }
     Ok(())
 }

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 
-use crate::database;
-use crate::milvus::{PROGRAM, interpreter, judge, own_program};
+use crate::pytest;
 use crate::workspace::{Workspace, emptied, run};
 
 const REQUIREMENTS: &str = "examples/python/requirements.txt";
@@ -65,34 +64,15 @@ pub(crate) fn lint(workspace: &Workspace) -> anyhow::Result<()> {
         command.current_dir(workspace.root.join(folder)).arg("-m").args(check);
         let mut cache = workspace.target.join("mypy-cache");
         if TYPED.contains(folder) && check == ["mypy"] {
-            command.arg("--python-executable").arg(database::prepare(workspace)?);
+            // It has the package, and all that it, the example and their tests import.
+            let python = pytest::install(&mut pytest::installer(workspace, "database"), "database");
+            command.arg("--python-executable").arg(python?);
             cache.push("typed");
         }
         command.env("MYPY_CACHE_DIR", cache);
         run(command.env("RUFF_NO_CACHE", "true"))?;
     }
     Ok(())
-}
-
-/// Runs pytest in this folder of tests/, against the program that `LAB_QUORATE` names, or else that
-/// of this workspace.
-pub(crate) fn run_suite(
-    workspace: &Workspace,
-    tests: &str,
-    arguments: &[String],
-) -> anyhow::Result<()> {
-    let program = own_program(workspace, arguments.iter().any(|it| it == "--help"))?;
-    let mut command = pytest(workspace, tests)?;
-    let status = command.args(arguments).envs(program.map(|it| (PROGRAM, it))).status();
-    judge(tests, &arguments.join(" "), status.context("cannot start the interpreter")?)
-}
-
-/// pytest in this folder of tests/, once its `install.py` has run.
-pub(crate) fn pytest(workspace: &Workspace, tests: &str) -> anyhow::Result<std::process::Command> {
-    let mut command = interpreter(workspace, tests)?;
-    command.current_dir(workspace.root.join("tests").join(tests));
-    command.args(["-m", "pytest", "-c", "pyproject.toml"]);
-    Ok(command)
 }
 
 /// An environment under target/ with these packages.

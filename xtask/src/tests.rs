@@ -9,7 +9,32 @@ use anyhow::{Context, bail, ensure};
 use crate::build::{self, Program};
 use crate::workspace::{Workspace, run};
 
-/// The target that only the soak runs.
+/// The slow tests that the gate leaves to the long suites. Of the released data it opens one
+/// archive of each format.
+const LONGEST: [&str; 21] = [
+    "slow::bench::",
+    "slow::certificates::",
+    "slow::cleanup::",
+    "slow::etcd_keys::dead_processes::",
+    "slow::etcd_keys::memory::",
+    "slow::etcd_keys::past::",
+    "slow::etcd_keys::small_members::",
+    "slow::python::",
+    "slow::query_sim::",
+    "slow::released::crowded_",
+    "slow::released::group_5_to_9",
+    "slow::released::group_6",
+    "slow::released::group_7",
+    "slow::released::group_8",
+    "slow::released::group_9",
+    "slow::released::group_10",
+    "slow::released::standalone_7",
+    "slow::released::standalone_8",
+    "slow::released::standalone_9",
+    "slow::sim::",
+    "slow::stack::",
+];
+/// The target that only the long suites run.
 const TIMED: &str = "timed";
 /// What the quick gate runs of the simulations.
 const QUICK: [&str; 2] = ["sim::nothing_forbidden", "query_sim::loaded_collections"];
@@ -19,9 +44,10 @@ pub(crate) fn all(workspace: &Workspace) -> anyhow::Result<()> {
     run(workspace.build.cargo(workspace, "test").arg("--no-fail-fast"))
 }
 
-/// The tests that the README's command leaves out.
+/// Those of the tests that the README's command leaves out, which take seconds.
 pub(crate) fn slow(workspace: &Workspace) -> anyhow::Result<()> {
-    run(integration(workspace)?.arg("slow::"))
+    let skipped = LONGEST.iter().flat_map(|filter| ["--skip", filter]);
+    run(integration(workspace)?.arg("slow::").args(skipped))
 }
 
 /// The tests that need no other process.

@@ -11,9 +11,7 @@ const STORED: [&str; 3] = ["released::", "guards::stored::", "surface::"];
 
 /// Without a `folder` that has it, the binary of the last release is built.
 pub(crate) fn run(workspace: &Workspace, folder: Option<&Path>) -> anyhow::Result<()> {
-    let mut upgrade = workspace.command(workspace.target.join("debug/examples/upgrade"));
     let old = released::binary(workspace, folder, released::LAST)?;
-    let new = workspace.quorate()?;
     tests::matching(workspace, &STORED.map(String::from))?;
-    run_command(upgrade.env("BINARY", &new).arg(&new).arg(old))
+    run_command(tests::timed(workspace)?.args(["upgrade::", "--nocapture"]).env("OLD_BINARY", old))
 }

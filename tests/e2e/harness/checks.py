@@ -1,4 +1,4 @@
-"""How a test fails, under pytest and without it."""
+"""How the harness and other code beside the tests make a test fail."""
 
 
 class Failed(Exception):

@@ -2,17 +2,12 @@
 
 from pathlib import Path
 
-from harness.installers import debian, make_alone
+from harness.installers import debian
 from harness.paths import TOOLS
 
 
 def faketime(folder: Path) -> None:
     debian(folder, "libfaketime")
-
-
-def install_faketime() -> None:
-    """At its first use, which must come before the test enters its own network."""
-    make_alone(TOOLS / "faketime", faketime, "libfaketime")
 
 
 class Clock:

@@ -8,7 +8,7 @@ from harness.groups import Etcd
 from harness.paths import TOOLS
 from harness.processes import Command, Processes, tool
 
-# tests/etcd/install.py installs these, and xtask runs it for every suite that needs them.
+# tests/etcd/install.py installs these, and the installers of other suites call it.
 PROGRAMS = {
     "3.5": TOOLS.parent / "etcd/etcd/usr/bin",
     "3.4": TOOLS.parent / "etcd/old_etcd/usr/bin",

@@ -85,6 +85,11 @@ def make_alone(folder: Path, part: Part, wanted: str) -> None:
         make(folder, part, wanted)
 
 
+def is_named(*files: str) -> bool:
+    """Whether pytest is to run one of these files. Its arguments follow the folder."""
+    return any(it.startswith(files) for it in sys.argv[2:])
+
+
 @contextmanager
 def exit_on_failure() -> Iterator[None]:
     try:

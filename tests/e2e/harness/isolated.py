@@ -1,6 +1,6 @@
 """Runs a program as root of its own network and mounts: `python -m harness.isolated PROGRAM ...`.
 
-The programs of tests/examples mount disks and set up firewalls. In here they need no privileges,
+The tests in tests/timed mount disks and set up firewalls. In here they need no privileges,
 and leave nothing behind when they are killed.
 """
 

@@ -3,24 +3,30 @@
 A process enters one by starting itself anew through `unshare`, under the same process id.
 """
 
+import ctypes
 import fcntl
+import multiprocessing
 import os
 import platform
 import shutil
+import signal
 import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
+from harness.checks import Failed
 from harness.omission import LeftOut
 from harness.processes import Processes
 from harness.waiting import wait_for
 
 MARK = "LAB_NETWORK"
 GET_FLAGS, SET_FLAGS, UP = 0x8913, 0x8914, 1
+PR_SET_PDEATHSIG = 1
 
 
 def way_in() -> list[str]:
@@ -59,6 +65,29 @@ def move_thread() -> None:
     """Gives the calling thread a new namespace. It has the right to do so after `enter`."""
     os.unshare(os.CLONE_NEWNET)
     raise_loopback()
+
+
+def move_process() -> None:
+    """For the child of a process that has entered a namespace. It must have no other thread yet."""
+    move_thread()
+    os.environ[MARK] = str(os.getpid())
+
+
+def become_job() -> None:
+    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
+    move_process()
+
+
+def run_apart[T](job: Callable[[], T], seconds: float | None = None) -> T:
+    """Calls it in a new process with its own namespace, so that several can use the same ports."""
+    pool = ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), become_job)
+    try:
+        return pool.submit(job).result(seconds)
+    except TimeoutError as error:
+        raise Failed(f"{job} has not ended within {seconds} s") from error
+    finally:
+        # An orderly exit would wait for calls that nobody answers any more.
+        pool.kill_workers()
 
 
 @contextmanager

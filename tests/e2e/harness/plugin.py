@@ -3,10 +3,13 @@
 A suite loads it with `-p harness.plugin` in its `addopts`.
 """
 
+import argparse
 import asyncio
 import contextlib
 import inspect
+import json
 import os
+import signal
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
@@ -22,7 +25,9 @@ ASYNC_TEST_SECONDS_MAX = 600
 MARKERS = (
     "gate: is among the few tests of a long suite that `cargo xtask ci` runs",
     "slow: takes long or needs a large download, so it runs only with --all",
+    "defaults(**options): what the test takes for options that the command line leaves out",
 )
+HAS_FAILED = pytest.StashKey[bool]()
 
 
 @pytest.fixture(scope="session")
@@ -38,12 +43,47 @@ def work(tmp_path: Path) -> Path:
 
 
 @pytest.fixture
-def processes(work: Path) -> Iterator[Processes]:
+def processes(work: Path, request: pytest.FixtureRequest) -> Iterator[Processes]:
     """Starts programs that end with the test. A failure shows the end of their logs."""
     with Processes(work / "logs") as processes:
         yield processes
-        for process in processes.started:
+        for process in processes.started if has_failed(request) else []:
             print(f"--- {process.name}\n{process.tail()}")
+
+
+@pytest.fixture
+def found() -> Iterator[dict[str, object]]:
+    """What the test has counted and measured. It is printed at the end, also after a failure."""
+    figures = dict[str, object]()
+    yield figures
+    print(json.dumps(figures, indent=2, ensure_ascii=False))
+
+
+@pytest.fixture
+def options(request: pytest.FixtureRequest) -> argparse.Namespace:
+    return options_of(request.node)
+
+
+def options_of(test: pytest.Item) -> argparse.Namespace:
+    """Those of the command line, and for the others what its marker `defaults` says."""
+    given, marker = vars(test.config.option), test.get_closest_marker("defaults")
+    defaults = marker.kwargs if marker else {}
+    return argparse.Namespace(**given | {k: v for k, v in defaults.items() if given[k] is None})
+
+
+def has_failed(request: pytest.FixtureRequest) -> bool:
+    """For a fixture that is being torn down."""
+    return bool(request.node.stash.get(HAS_FAILED, False))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(
+    item: pytest.Item,
+) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    if report.failed:
+        item.stash[HAS_FAILED] = True
+    return report
 
 
 @pytest.fixture(scope="session")
@@ -77,14 +117,18 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None
                 network.enter()
         elif network.MARK in os.environ:
             # A worker cannot start anew, and must not share its ports with the others.
-            network.move_thread()
-            os.environ[network.MARK] = str(os.getpid())
+            network.move_process()
     return (yield)
 
 
 def pytest_configure(config: pytest.Config) -> None:
     for marker in MARKERS:
         config.addinivalue_line("markers", marker)
+    # What `nohup` or a shell has us ignore, the programs under test must still get. They would
+    # inherit that it is ignored, but not a handler.
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
     # These may lead to a real group, and those of the tests are thrown away.
     for name in [it for it in os.environ if it.startswith("QUORATE_")]:
         del os.environ[name]

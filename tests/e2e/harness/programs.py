@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from harness.checks import Failed
-from harness.installers import conda_forge, debian, make_alone
+from harness.installers import conda_forge, debian
 from harness.paths import TOOLS
 from harness.processes import tool
 
@@ -40,12 +40,6 @@ def minio(folder: Path) -> None:
 
 def seaweedfs(folder: Path) -> None:
     conda_forge(folder, "seaweedfs==4.18")
-
-
-def install_minio() -> None:
-    """At its first use, which must come before the test enters its own network."""
-    if "LAB_MINIO" not in os.environ:
-        make_alone(TOOLS / "minio", minio, MINIO_SHA256)
 
 
 def libraries(program: Path, *env: str) -> dict[str, Path]:

@@ -1,5 +1,5 @@
 """Whether a suite fails for being slow. Times mean something only on an idle machine, so
-The long suites have them reported and not judged. Deadlines against hangs always hold."""
+the long suites have them reported and not judged. Deadlines against hangs always hold."""
 
 import os
 

@@ -1,4 +1,5 @@
-//! The subjects whose tests take the most time. The gate runs them; plain `cargo test` does not.
+//! The subjects whose tests take the most time. Plain `cargo test` leaves them out. The gate runs
+//! all but the longest, which xtask/src/tests.rs names, and the soak runs all.
 
 mod bench;
 mod certificates;

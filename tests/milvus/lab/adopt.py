@@ -23,7 +23,8 @@ View = dict[str, object]
 
 def in_one_process(group: Quorate, data: Path, found: dict[str, object]) -> None:
     """A standalone Milvus cannot leave its query coordinator out: it stays on standby."""
-    scene = Scene(group, data, found)
+    scene = Scene(group, data)
+    scene.found = found
     milvus = scene.milvus(Standalone)
     milvus.start()
     scene.connect(milvus)
@@ -61,7 +62,8 @@ def until_gone(group: Quorate, reason: str) -> None:
 class Adoption:
     def __init__(self, group: Quorate, data: Path, found: dict[str, object]) -> None:
         self.group, self.found = group, found
-        self.scene, self.tables = Scene(self.group, data, found), dict[str, Table]()
+        self.scene, self.tables = Scene(self.group, data), dict[str, Table]()
+        self.scene.found = found
         # A physical channel for each table: where two share one, a data node of 2.3.5 that starts
         # can skip unflushed rows (milvus-io/milvus#34255).
         settings = {"COMMON_SESSION_TTL": "15", "ROOTCOORD_DMLCHANNELNUM": "8"}

@@ -19,8 +19,8 @@ def version() -> str:
     return done.stdout.split("\n")[0].removeprefix("etcdctl version: ")
 
 
-def run(group: Group, only: str, record: bool, found: dict[str, object]) -> None:
-    """Runs the cases whose title has `only`; `record` writes the answers down instead."""
+def run(group: Group, record: bool, found: dict[str, object]) -> None:
+    """With `record`, it writes the answers down instead."""
     head, cases = transcript.read(TABLE)
     if not record and f" {version()}." not in head[-1]:
         raise LeftOut(
@@ -29,7 +29,7 @@ def run(group: Group, only: str, record: bool, found: dict[str, object]) -> None
     runner = transcript.Runner(group.endpoints)
     asked = different = 0
     for at, case in enumerate(cases):
-        if only not in case.title or (isinstance(group, Etcd) and case.title.startswith("=!")):
+        if isinstance(group, Etcd) and case.title.startswith("=!"):
             continue
         asked += 1
         done = runner.run(case)

@@ -184,7 +184,7 @@ class Faults:
                 text = f"{len(meter.wrong)} wrong answers of {meter.name}: {meter.wrong[0]}"
                 self.broken.append(text)
 
-    def run(self, names: list[str], times: int, only_measure: bool) -> None:
+    def run(self, names: list[str], times: int) -> None:
         """These faults, one after the other."""
         for name in names:
             self.judge.served()
@@ -196,7 +196,7 @@ class Faults:
                     getattr(self, name)(times, meters)
             finally:
                 self.note(name, meters)
-        if self.broken and not only_measure:
+        if self.broken:
             raise Failed("; ".join(self.broken))
 
 

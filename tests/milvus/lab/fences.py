@@ -5,15 +5,14 @@ import shutil
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from itertools import cycle, product
-from pathlib import Path
+from itertools import cycle
 from threading import Event
 from typing import NamedTuple
 
 from harness.checks import Failed
 from harness.groups import Quorate
 from harness.paths import ETCDCTL
-from harness.processes import Command, Processes
+from harness.processes import Command
 from harness.waiting import wait_for
 
 FENCED_WITHIN, WATCHED_FOR = 2.0, 5.0
@@ -81,9 +80,3 @@ def trial(group: Quorate, how: str, order: tuple[int, ...]) -> dict[str, float]:
         raise Failed(f"{how} {order}: the old group answered after {last:.1f} s; {failed} failed")
     group.stop()
     return {"last_old_answer_s": round(last, 2), "later_calls": len(later)}
-
-
-def run(processes: Processes, data: Path, found: dict[str, object]) -> None:
-    for how, order in product(("recover", "restore"), ((1, 2), (1, 2, 3), (2, 1), (2, 3, 1))):
-        name = "-".join([how, *map(str, order)])
-        found[name] = trial(Quorate(processes, data / name, coordinator=False), how, order)

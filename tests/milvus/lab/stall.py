@@ -1,6 +1,5 @@
 """Holds every sync of Milvus' metadata store under a client that inserts and counts."""
 
-import argparse
 import json
 import re
 import time
@@ -9,17 +8,14 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import grpc
-from pymilvus import MilvusException, connections
 
 from harness.checks import Failed, require
 from harness.disks import Disk
 from harness.etcd_client import Client, rpc
-from harness.etcd_server import Source
 from harness.groups import Group, Quorate
 from harness.http_client import get
 from harness.processes import Process, Processes
 from harness.speed import IS_JUDGED
-from harness.standalone import Single
 from harness.waiting import wait_for
 from lab import story
 from lab.alive.judge import Judge
@@ -163,30 +159,30 @@ class Stall:
                     self.broken.append(f"{meter.name}s were not right for {after} s")
         self.broken += [f"{name} quit {how}" for name, how in self.exits.items()]
 
-    def run(self, store: OnDisks, options: argparse.Namespace) -> None:
+    def run(self, store: OnDisks, seconds: int, how: str) -> None:
         rows = Rows()
         self.check_ttl()
         sessions, leader = self.sessions(), wait_for("a leader", 10, self.group.leader)
         order = sorted(self.group.numbers, key=lambda member: member != leader)
         disks = [store.disks[self.group.members[member]] for member in order]
         meters = [Meter("insert", 0.5, 1, rows.insert), Meter("count", 0.5, 4, rows.count)]
-        judge = Judge(self.group, self.found, options.flush)
+        judge = Judge(self.group, self.found, how == "flush")
         watching = judge.watching() if isinstance(self.group, Quorate) else nullcontext()
         with watching, meters[0], meters[1]:
             for meter in meters:
                 meter.settle(time.monotonic(), 60)
-            if options.flush:
+            if how == "flush":
                 rows.collection.flush(_async=True)
                 time.sleep(0.2)
             judge.blame("stalled disks", (), "disk_stalled")
-            self.hold(disks, options.seconds, options.apart)
+            self.hold(disks, seconds, 1 if how == "in-turn" else 0)
             for disk in disks:
                 disk.working.set()
             self.recover(meters, time.monotonic())
         wait_for("the store to take writes", 30, self.takes_writes)
         waits = [round(disk.longest_wait, 1) for disk in disks]
         self.found["seconds that a sync was held, by member"] = waits
-        require(max(waits) > options.seconds - FIRST_SYNC_WITHIN, "no sync was held for so long")
+        require(max(waits) > seconds - FIRST_SYNC_WITHIN, "no sync was held for so long")
         if isinstance(self.group, Quorate) and not self.exits:
             require(self.sessions() == sessions, "Milvus' sessions are not those from before")
             rows.collection.flush(timeout=60)
@@ -197,39 +193,3 @@ class Stall:
 def first_right(meter: Meter, since: float) -> float:
     ends = (it.end for it in list(meter.answers) if it.begin > since and not it.error)
     return round(min(ends, default=time.monotonic()) - since, 2)
-
-
-def case(name: str, options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
-    with OnDisks(data / "logs") as store, Processes(data / "logs") as processes:
-        folder, size = data / "group", int(name[-1])
-        group: Group
-        if name.startswith("etcd"):
-            group = etcd = Source(store, folder, size)
-            etcd.flags = []  # its own timeouts
-        else:
-            # Backups are frequent, so that the stall catches one.
-            group = Single(store, folder, "5s") if size == 1 else Quorate(store, folder, False)
-            group.coordinator = options.coordinator == "quorate"
-        group.start()
-        milvus = (Separate if options.separate else Standalone)(processes, data / "milvus", group)
-        milvus.settings["COMMON_SESSION_TTL"] = str(TTL)
-        milvus.start()
-        stall = Stall(group, milvus, found)
-        stall.run(store, options)
-        if isinstance(group, Quorate):
-            group.check()
-            require(not stall.broken, "; ".join(dict.fromkeys(stall.broken)))
-
-
-def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
-    require(options.seconds >= TTL, f"--seconds must be at least {TTL}, the TTL of the sessions")
-    failed = list[str]()
-    for name in dict.fromkeys(options.on):
-        found[name] = summary = dict[str, object]()
-        try:
-            case(name, options, data / name, summary)
-        except (Failed, Wrong, MilvusException, grpc.RpcError) as error:
-            summary["failed"] = str(error)
-            failed.append(name)
-        connections.remove_connection("default")
-    require(not failed, ", ".join(failed))

@@ -1,5 +1,5 @@
 //! A group of real processes that a test starts, signals and restarts one by one.
-//! Used by tests of mending and by the tools in `tests/examples`.
+//! Used by tests of mending and by `tests/timed`.
 
 mod crowd;
 mod disk;

@@ -1,5 +1,5 @@
 //! The calls with which a Milvus starts and stores a segment, as 2.3.5 and 2.6.20 make them. The
-//! real 2.3.5 meets the same states in `cargo xtask milvus guards`.
+//! real 2.3.5 meets the same states in tests/milvus/test_guards.py.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};

@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use anyhow::{Context, ensure};
 use clap::ValueEnum;
 
-use crate::milvus::PROGRAM;
 use crate::omission::{self, LeftOut};
+use crate::pytest::PROGRAM;
 use crate::stamp::Stamp;
 use crate::workspace::{Workspace, run as run_command};
 use crate::{advisories, changelog, ci, dist, package, suites};

@@ -9,9 +9,9 @@ use std::{env, fs};
 use anyhow::{Context, bail};
 
 use super::suite::Suite;
-use crate::milvus::{self, PROGRAM};
+use crate::pytest::{self, PROGRAM, UNTIMED};
 use crate::workspace::Workspace;
-use crate::{build, fuzz, released, tests};
+use crate::{fuzz, released, tests};
 
 /// The folders of tests/ that have an `install.py`, and a command of xtask with their name.
 const PYTHON: [&str; 8] =
@@ -38,38 +38,40 @@ impl<'a> Commands<'a> {
             }
             ["test", ..] => (tests::program_with(workspace, &words[1..])?, &words[1..]),
             ["crate", name, ..] => (tests::of_crate(workspace, name)?, &words[2..]),
-            ["timed", ..] => (tests::timed(workspace)?, &words[1..]),
-            ["example", name, ..] => (self.example(name)?, &words[2..]),
+            ["timed", ..] => (self.timed()?, &words[1..]),
             ["page", ..] => (workspace.xtask(&[]), &words[..]),
-            [tests, first, ..] if PYTHON.contains(&tests) => {
-                let mut installer = milvus::installer(workspace, tests);
-                milvus::install(installer.arg(first).envs(variables.clone()), tests)?;
+            [tests, ..] if PYTHON.contains(&tests) => {
+                let mut installer = pytest::installer(workspace, tests);
+                pytest::install(installer.args(&words[1..]).envs(variables.clone()), tests)?;
                 (workspace.xtask(&[]), &words[..])
             }
             _ => bail!("the suite {} has no known command: {}", suite.name, suite.line),
         };
         for word in arguments {
             command.arg(match word.strip_prefix('@') {
-                Some("new") => self.program()?,
-                Some("last") => {
-                    released::binary(workspace, released::folder().as_deref(), released::LAST)?
-                }
+                Some("last") => self.last_release()?,
                 Some(other) => new_seeds(other.trim_start_matches("seeds:").parse()?)?.into(),
                 None => word.into(),
             });
         }
-        command.env_remove("LAB_ETCD").envs(variables).env("LAB_JUDGE_SPEED", "0");
+        command.env_remove("LAB_ETCD").envs(variables).envs([UNTIMED]);
         command.env(PROGRAM, self.program()?).env("BINARY", self.program()?);
         Ok(command)
     }
 
-    /// These mount disks and set up firewalls, so they get namespaces of their own.
-    fn example(&self, name: &str) -> anyhow::Result<Command> {
-        build::product(self.workspace)?;
-        let mut command = milvus::interpreter(self.workspace, "milvus")?;
-        command.args(["-m", "harness.isolated"]);
-        command.arg(self.workspace.build.folder(self.workspace).join("examples").join(name));
+    /// Some of these mount disks and set up firewalls, so they get namespaces of their own.
+    fn timed(&self) -> anyhow::Result<Command> {
+        let tests = tests::timed(self.workspace)?;
+        let mut command = pytest::interpreter(self.workspace, "milvus")?;
+        command.args(["-m", "harness.isolated"]).arg(tests.get_program()).arg("--nocapture");
+        command.envs(tests.get_envs().filter_map(|(name, value)| Some((name, value?))));
+        command.current_dir(tests.get_current_dir().context("the tests have no folder")?);
+        command.env("OLD_BINARY", self.last_release()?);
         Ok(command)
+    }
+
+    fn last_release(&self) -> anyhow::Result<PathBuf> {
+        released::binary(self.workspace, released::folder().as_deref(), released::LAST)
     }
 
     /// A copy, so that a build during the run does not change what is tested.

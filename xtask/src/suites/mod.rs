@@ -159,7 +159,7 @@ fn records(workspace: &Workspace, name: &str) -> anyhow::Result<Records> {
 
 /// What a suite is recorded to have passed on.
 fn build_name(workspace: &Workspace) -> anyhow::Result<String> {
-    if let Some(program) = std::env::var_os(crate::milvus::PROGRAM) {
+    if let Some(program) = std::env::var_os(crate::pytest::PROGRAM) {
         return Ok(format!("the binary with SHA-256 {:.8}", workspace.sha256(program.as_ref())?));
     }
     let described = output(workspace.command("git").args(["describe", "--always", "--dirty"]));

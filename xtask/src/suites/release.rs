@@ -9,31 +9,31 @@ type Part = (&'static str, Load, &'static str);
 #[rustfmt::skip]
 const TABLE: &[(&str, u64, &[Part])] = &[
     ("upgrade", 8, &[
-        ("in-turn", Heavy, "example upgrade @new @last"),
-        ("database", Light, "database test_upgrade.py --old @last"),
-        ("clients", Light, "database test_releases.py --old @last"),
+        ("in-turn", Light, "timed upgrade::"),
+        ("stored", Light, "test slow::released::"),
+        ("database", Light, "database test_upgrade.py test_releases.py --old @last"),
     ]),
     ("etcd-answers", 6, &[
-        ("compare", Heavy, "LAB_ETCD=3.7.4 etcd compare --seeds 9-16 --plant"),
-        ("auth", Heavy, "etcd auth --seeds 0-5 --plant"),
+        ("compare", Heavy, "LAB_ETCD=3.7.4 etcd test_compare.py --seeds 9-16"),
+        ("auth", Heavy, "etcd test_auth.py --seeds 0-5"),
     ]),
     ("consensus", 10, &[
-        ("robustness", Heavy, "etcd robustness --rounds 6 --seed 1 --jobs 3 --plant --old @last"),
+        ("robustness", Heavy, "etcd test_robustness.py --rounds 6 --seeds 1 --old @last"),
     ]),
     ("milvus-files", 15, &[
-        ("group", Light, "milvus guards"),
-        ("standalone", Light, "milvus guards --on standalone"),
+        ("group", Light, "milvus test_guards.py -k group"),
+        ("standalone", Light, "milvus test_guards.py -k standalone"),
     ]),
     ("milvus-faults", 12, &[
-        ("roles", Light, "milvus roles"),
-        ("stall", Light, "milvus stall --on quorate-1 quorate-3"),
+        ("roles", Light, "milvus test_dead_processes.py -k each_role"),
+        ("stall", Light, "milvus test_stall.py -k plain"),
     ]),
     ("moving", 8, &[
-        ("take-over", Light, "milvus standalone --stopped"),
-        ("switch", Light, "milvus migrate --rounds 1 --separate"),
+        ("take-over", Light, "milvus test_moving.py -k stopped"),
+        ("switch", Light, "milvus test_moving.py -k separate"),
     ]),
     ("query-coordinator", 8, &[
-        ("stories", Light, "milvus stories --seeds 1-2 --steps 50 --kills --no-shrink"),
+        ("stories", Light, "milvus test_stories.py -k kills --seeds 1-2 --count 50"),
     ]),
     ("database", 10, &[("crowd", Heavy, "database test_crowd_seeds.py --seeds 1-5 -n 2")]),
     // This seed has a group with 512 MiB for each member.

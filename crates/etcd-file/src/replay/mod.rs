@@ -1,5 +1,5 @@
 //! Applies the entries of etcd's log as etcd did: requests that it refused are in the log too.
-//! `cargo xtask etcd replay` holds this against the real one.
+//! tests/etcd/test_replay.py holds this against the real one.
 
 mod admin;
 mod comparison;

@@ -1,4 +1,4 @@
-//! Directories with damage. `cargo xtask etcd damage` does the same to those of a real etcd.
+//! Directories with damage. tests/etcd/test_damage.py does the same to those of a real etcd.
 
 use super::model::{Dice, Etcd, find, flipped, read, read_with, salvaged, whole, zeroed};
 use crate::log::requests::{Action, Grant, RAISE, SetAlarm};

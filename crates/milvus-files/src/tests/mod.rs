@@ -1,5 +1,5 @@
-//! A model of Milvus' keys beside real files. The real 2.3.5 is the judge in `cargo xtask milvus
-//! files`.
+//! A model of Milvus' keys beside real files. The real 2.3.5 is the judge in
+//! tests/milvus/test_files.py.
 
 mod ages;
 mod damages;

@@ -1,5 +1,5 @@
 //! Undo, and the guards of a Milvus that is played through the etcd port. A real one is in
-//! `tests/milvus/lab/moving/slips.py`.
+//! `tests/milvus/test_slips.py`.
 
 use pb::compare::{CompareTarget, TargetUnion};
 use proto::etcdserverpb::lease_client::LeaseClient;

@@ -1,6 +1,5 @@
 """Times how long a killed process stops a client. Milvus has the same settings on both stores."""
 
-import argparse
 import math
 import os
 import sys
@@ -11,7 +10,7 @@ from statistics import median
 
 from pymilvus import connections
 
-from harness.checks import Failed, require
+from harness.checks import require
 from harness.etcd_server import Source
 from harness.groups import Group
 from harness.processes import Processes
@@ -29,8 +28,9 @@ LEFT = 24  # whole seconds of the lease at a kill: on average it has 25
 # Seconds between the additional calls from the kill on, which is the resolution of the times.
 # Flushes that follow each other more closely keep each other from finishing.
 PACE = {"read": 0.25, "write": 0.25, "flush": 2}
-# Seconds. A restart may take half of etcd's time.
-LIMITS = {"coordinators": 3, "proxy": 3, "datanode": 6}
+# A second process takes over from these. The others are restarted.
+DOUBLED = ["coordinators", "proxy", "datanode"]
+CASES = [*DOUBLED, "standalone", "cluster"]
 
 
 def stopped_for(case: str, kills: list[Figures]) -> Figures:
@@ -65,14 +65,14 @@ def kill(case: str, fleet: Fleet, judge: Judge) -> Figures:
         held = {it.lease for it in sessions(fleet.client)}
         if "leases gone" not in figures and not held & {it.lease for it in dead}:
             figures["leases gone"] = round(time.monotonic() - begin, 2)
-        if "leases gone" in figures and case not in LIMITS and not judge.is_repaired:
+        if "leases gone" in figures and case not in DOUBLED and not judge.is_repaired:
             judge.is_repaired = all(map(fleet.is_registered, names))
         return "leases gone" in figures and all(it.right_after(begin) for it in meters)
 
     with ExitStack() as stack:
         for meter in meters:
             stack.enter_context(meter)
-        if case not in LIMITS:
+        if case not in DOUBLED:
             for name in names:
                 fleet.launch(name)
         wait_for(f"Milvus to serve after the kill of {case}", 6 * TTL, is_over)
@@ -107,30 +107,18 @@ def measure(case: str, group: Group, times: int, found: dict[str, object]) -> li
     return kills
 
 
-def compare(case: str, options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
-    limit: float | None = LIMITS.get(case)
-    for side in [options.only] if options.only else ["etcd", "quorate"]:
-        folder, is_ours = data / f"{case}-{side}", side == "quorate"
-        found[f"{case}, {SIDES[side]}"] = summary = dict[str, object]()
+def compare(case: str, times: int, data: Path, found: dict[str, object]) -> None:
+    """Quorate gets so many kills, and etcd one."""
+    took = dict[str, Figures]()
+    for side in ("etcd", "quorate"):
+        folder, is_ours = data / side, side == "quorate"
+        found[SIDES[side]] = summary = dict[str, object]()
         connections.remove_connection("default")
         with Processes(folder / "logs") as processes:
             place = (processes, folder / "group")
             group = RevokingAll(*place, False) if is_ours else Source(*place, 3)
-            kills = measure(case, group, options.kills if is_ours else 1, summary)
-        summary["median seconds"] = took = stopped_for(case, kills)
-        if is_ours:
-            require(all(it["leases gone"] < TTL / 2 for it in kills), "a lease was not revoked")
-        if is_ours and IS_JUDGED and limit:
-            for call, seconds in took.items():
-                require(seconds <= limit, f"no {call} for {seconds} s; allowed are {limit}")
-        limit = limit or max(took.values()) / 2
-
-
-def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
-    failed = list[str]()
-    for case in options.of:
-        try:
-            compare(case, options, data, found)
-        except Failed as error:
-            failed.append(f"{case}: {error}")
-    require(not failed, "; ".join(failed))
+            kills = measure(case, group, times if is_ours else 1, summary)
+        summary["median seconds"] = took[side] = stopped_for(case, kills)
+    require(all(it["leases gone"] < TTL / 2 for it in kills), "a lease was not revoked")
+    for call, seconds in took["quorate"].items() if IS_JUDGED else []:
+        require(seconds <= took["etcd"][call] / 2, f"no {call} for more than half of etcd's time")

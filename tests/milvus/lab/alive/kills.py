@@ -17,7 +17,7 @@ from harness.processes import Processes
 from harness.speed import IS_JUDGED
 from harness.waiting import wait_for
 from lab import story
-from lab.alive import CHECK_INTERVAL, SIDES, picture
+from lab.alive import SIDES, picture
 from lab.alive.fleet import query_node
 from lab.alive.judge import Judge
 from lab.alive.outage import BEFORE, Call, Outage
@@ -27,6 +27,10 @@ from lab.living.scene import nodes
 from lab.meter import Meter
 from lab.milvus import Separate
 
+# By default a proxy looks up a node's session once in 200 ms. Calls that a kill interrupts retry
+# together, so only one of them in each round learns that the session is gone.
+CHECK_INTERVAL = "grpc.client.minSessionCheckInterval"
+TURN = 5  # kills before the next arrangement has its turn
 TIMEOUT = 120  # of a call; a proxy gives up on a node after 53 s
 TIMERS = 10  # seconds between Milvus' renewals, and between updates of its targets
 LEASE = 30  # seconds; at least 20 of them are left at any kill
@@ -100,10 +104,10 @@ class Turn:
 def take_turn(
     side: str, options: argparse.Namespace, data: Path, outages: list[Outage]
 ) -> dict[str, object]:
-    kills, rate = min(options.turn, options.kills - len(outages)), options.rate
+    kills, rate = min(TURN, options.times - len(outages)), options.rate
     every, most = (1 / rate, rate * TIMEOUT) if rate else (0.05, 1)
     # With two shards, an error of the other one often ends a call that would hang.
-    shards = 1 + len(outages) // options.turn % 2
+    shards = 1 + len(outages) // TURN % 2
     with Processes(data / "logs") as processes:
         if side == "etcd":
             turn = Turn(Source(processes, data / "group", 3), data, options.tuned, shards)
@@ -138,7 +142,7 @@ def summary(outages: list[Outage]) -> dict[str, object]:
 
 def misses(sides: dict[str, list[Outage]]) -> list[str]:
     found = list[str]()
-    for side in sorted(LONGEST_CALL.keys() & sides):
+    for side in LONGEST_CALL:
         if max(it.session_gone for it in sides[side]) > LEASE / 2:
             found.append(f"{SIDES[side]}: the lease of a dead node was not revoked")
         if not IS_JUDGED:
@@ -146,12 +150,10 @@ def misses(sides: dict[str, list[Outage]]) -> list[str]:
         longest, allowed = max(it.longest_call for it in sides[side]), LONGEST_CALL[side]
         if longest > allowed:
             found.append(f"{SIDES[side]}: a call took {longest:.1f} s, more than {allowed} s")
-        if "etcd" not in sides:
-            continue
         ours, theirs = ([it.rows_back for it in sides[name]] for name in (side, "etcd"))
         if median(ours) > median(theirs) / 2 or max(ours) > max(theirs) / 2:
             found.append(f"{SIDES[side]}: the rows took more than half of etcd's time")
-    if any(it.wrong for it in sides.get("both", [])):
+    if any(it.wrong for it in sides["both"]):
         found.append(f"{SIDES['both']}: a count was wrong")
     return found
 
@@ -169,14 +171,12 @@ def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> No
     file = options.picture
     require(not file or file.parent.is_dir(), f"the folder for {file} does not exist")
     found["conditions"] = conditions(options)
-    sides = {side: list[Outage]() for side in SIDES if side in (options.only or SIDES)}
-    for done in range(0, options.kills, options.turn):
+    sides = {side: list[Outage]() for side in SIDES}
+    for done in range(0, options.times, TURN):
         for side, outages in sides.items():
             judged = take_turn(side, options, data / f"{side}-{done + 1}", outages)
             found[SIDES[side]] = summary(outages) | judged
             (data / f"{side}.json").write_text(json.dumps([asdict(it) for it in outages]))
-    if "etcd" not in sides:
-        found["not judged"] = "the time until all rows are back, which needs etcd beside it"
     if file:
         file.write_text(picture.draw(sides, conditions(options)))
     missed = misses(sides)

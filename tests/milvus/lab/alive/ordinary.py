@@ -1,21 +1,16 @@
 """Ordinary use of a Milvus, during which `health --milvus` must raise no alarm."""
 
-import argparse
 import itertools
 import random
 import time
 from collections import Counter
 from collections.abc import Callable, Iterator
-from pathlib import Path
 
 from pymilvus import utility
 
 from harness.checks import require
-from harness.processes import Processes
 from lab import story
-from lab.alive.fleet import ONE_OF_EACH, Fleet
-from lab.alive.judge import Judge
-from lab.alive.revoking import RevokingAll
+from lab.alive.fleet import Fleet
 
 SIDE_BY_SIDE, PATIENCE = 3, 120
 
@@ -46,22 +41,18 @@ def life(name: str, draw: random.Random) -> Iterator[str]:
     yield "drop"
 
 
-def run(
-    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
-) -> None:
-    group = RevokingAll(processes, data / "group", False)
-    group.start()
-    fleet = Fleet(group, data, [*ONE_OF_EACH, "coordinators-2", "datanode-2"])
-    fleet.start()
-    story.connect()
-    draw, leases = random.Random(options.seed), fleet.leases()
+def use(fleet: Fleet, draw: random.Random, seconds: int) -> Counter[str]:
+    """For at least so long. Returns how often it took each kind of step."""
+    leases, done = fleet.leases(), Counter[str]()
     lives = (life(f"used_{number}", draw) for number in itertools.count())
     users = [itertools.chain.from_iterable(lives) for _ in range(SIDE_BY_SIDE)]
-    found["steps"] = done = Counter[str]()
-    with Judge(group, found).watching():
-        until = time.monotonic() + options.seconds
-        while time.monotonic() < until or not (done["drop"] and done["release"]):
-            done[next(draw.choice(users))] += 1
-            time.sleep(draw.random())
+    until = time.monotonic() + seconds
+    while time.monotonic() < until or not (done["drop"] and done["release"]):
+        done[next(draw.choice(users))] += 1
+        time.sleep(draw.random())
     require(leases <= fleet.leases(), "a lease has ended")
     fleet.milvus.check()
+    for name in utility.list_collections():
+        if name.startswith("used_"):
+            utility.drop_collection(name, timeout=PATIENCE)
+    return done

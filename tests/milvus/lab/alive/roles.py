@@ -1,6 +1,5 @@
 """Ends each role of a Milvus that has a root of its own, and uses Quorate only as its etcd."""
 
-import argparse
 import signal
 import time
 from pathlib import Path
@@ -20,6 +19,7 @@ from lab.milvus import BRISK, Separate
 
 # Seconds. A lease has ten or more left at a kill, so its expiry cannot be what is noticed.
 TTL, NAMED_WITHIN = 15, 5
+STEPS = 25  # that change the contents
 # The arguments of each role, and the port of its health check.
 ROLES = {
     "datanode": ("datanode", 19092),
@@ -160,9 +160,7 @@ class Ends:
                 self.start(role)
 
 
-def run(
-    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
-) -> None:
+def run(seed: int, processes: Processes, data: Path, found: dict[str, object]) -> None:
     group = Quorate(processes, data / "group", False)
     group.start()
     look, milvus = Onlooker(group), Separate(processes, data / "milvus", group)
@@ -170,7 +168,5 @@ def run(
     ends = Ends(look, milvus, found)
     ends.start(*reversed(ROLES))
     story.connect()
-    if options.only != "ends":
-        Contents(look, options.seed).run(options.steps, TTL, found)
-    if options.only != "contents":
-        ends.run()
+    Contents(look, seed).run(STEPS, TTL, found)
+    ends.run()

@@ -9,13 +9,10 @@ from pathlib import Path
 from harness.checks import require
 from harness.etcd_client import Client, rpc
 from harness.firewall import Firewall
-from harness.processes import Processes
 from harness.waiting import wait_for
-from lab import story
 from lab.alive.revoking import Revoking
 from lab.internal import SESSIONS, Inside
 from lab.living.scene import nodes
-from lab.meter import Meter
 from lab.milvus import Separate, query_node_port
 
 TTL, LEADERLESS, LOCKED_OUT, VERDICT = 30, 10, 3, 3  # seconds
@@ -142,16 +139,3 @@ class Survivors:
             self.restart((LEADER,), self.group.terminate, "SIGTERM of the leader")
         with self.walled():
             self.restart((LEADER,), self.group.kill, "SIGKILL of the leader")
-
-
-def run(coordinator: bool, processes: Processes, data: Path, found: dict[str, object]) -> None:
-    survivors = Survivors(Revoking(processes, data / "group", coordinator), data, found)
-    story.connect()
-    collection = story.filled()
-    survivors.run()
-
-    def counted(timeout: int) -> None:
-        require(story.count(collection, timeout) == story.ROWS, "rows are missing")
-
-    with Meter("the count", 0.2, 8, counted) as meter:
-        meter.settle(time.monotonic(), 60)

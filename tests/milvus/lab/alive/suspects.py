@@ -1,22 +1,16 @@
 """Living processes of every role show signs of death, and must keep their leases."""
 
-import argparse
 import signal
-import sys
 import time
 from contextlib import ExitStack
 from functools import partial
-from pathlib import Path
 
 from harness.checks import Failed, require
 from harness.etcd_client import rpc
-from harness.firewall import Firewall
 from harness.other_host import Host
-from harness.processes import Processes
-from harness.relay import Relay
 from harness.waiting import wait_for
-from lab import story
-from lab.alive.fleet import ONE_OF_EACH, TTL, Fleet, Session, ports
+from lab.alive.cluster import Cluster
+from lab.alive.fleet import ONE_OF_EACH, TTL, Session, ports
 from lab.alive.judge import Judge
 from lab.alive.revoking import RevokingAll
 from lab.internal import SESSIONS
@@ -29,14 +23,12 @@ WHO = {
     "others": [*ONE_OF_EACH[1:], "coordinators-2"],
 }
 # Who undergoes which faults. They begin in this order, and last until the end of the case.
-HARDEST = [
+CASES = [
     "all: firewall balancer",
     "all: firewall stop resets balancer",
     "others: stop balancer namesakes",
     "coordinators: stop restart namesakes",
     "coordinators: firewall election renewals stop balancer namesakes",
-]
-OTHERS = [
     "all: stop",
     "all: firewall resets",
     "all: balancer",
@@ -59,13 +51,12 @@ OTHERS = [
 
 
 class Suspects:
-    def __init__(self, group: RevokingAll, data: Path, direct: bool) -> None:
-        self.group, self.wall, self.front = group, Firewall([]), Relay(group.endpoints)
-        group.start()
-        self.fleet = fleet = Fleet(group, data, WHO["all"])
-        fleet.endpoints = {} if direct else dict.fromkeys(fleet.names, self.front.endpoint)
-        fleet.start()
-        self.living = {name: fleet.sessions(name) for name in fleet.names}
+    """For a cluster in which no process has died yet."""
+
+    def __init__(self, cluster: Cluster, group: RevokingAll) -> None:
+        self.group, self.wall, self.ways = group, cluster.wall, cluster.ways.values()
+        self.fleet = fleet = cluster.fleet
+        self.living = dict(cluster.known)
         servers = [*group.endpoints.split(","), fleet.milvus.settings["KAFKA_BROKERLIST"]]
         shared = {int(it.rpartition(":")[2]) for it in servers}
         coordinators = set(ports("coordinators-1").values())
@@ -88,9 +79,11 @@ class Suspects:
         self.wall.cut(*(it.port for it in self.sessions()))
 
     def balancer(self) -> None:
-        self.front.cut()
+        for way in self.ways:
+            way.cut()
         time.sleep(VERDICT)
-        self.front.targets = self.group.endpoints
+        for way in self.ways:
+            way.targets = self.group.endpoints
 
     def election(self) -> None:
         member = self.group.kill_leader()
@@ -174,28 +167,9 @@ class Suspects:
         judge.served()
 
     def control(self, name: str) -> float:
+        """Kills it. Returns how many seconds its leases lasted."""
         self.tempt()
-        leases, begin = {it.lease for it in self.living[name]}, time.monotonic()
+        leases, begin = {it.lease for it in self.fleet.sessions(name)}, time.monotonic()
         self.fleet.milvus.kill(name)
         wait_for(f"{name} to lose its leases", VERDICT, lambda: not leases & self.fleet.leases())
         return round(time.monotonic() - begin, 2)
-
-
-def run(
-    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
-) -> None:
-    cases = [it for it in ([] if options.hardest else OTHERS) + HARDEST if options.only in it]
-    cases = [it for it in cases if not (options.direct and "balancer" in it)]
-    require(cases, "no such case")
-    suspects = Suspects(RevokingAll(processes, data / "group", False), data, options.direct)
-    story.connect()
-    judge = Judge(suspects.group, found)
-    found["survived"] = survived = list[str]()
-    with judge.watching():
-        for case in cases:
-            print(case, file=sys.stderr)
-            suspects.undergo(case, judge)
-            survived.append(case)
-    found["roles that had a twin"] = ", ".join(sorted(suspects.doubled))
-    lasted = {name: suspects.control(name) for name in reversed(WHO["all"])}
-    found["seconds that leases lasted after SIGKILL"] = lasted

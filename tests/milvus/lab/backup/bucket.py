@@ -21,7 +21,6 @@ from harness.object_store import BUCKET, RIGHTS, Store
 from harness.processes import Processes
 from harness.relay import HttpRelay
 from harness.waiting import wait_for
-from lab.backup import Case
 from lab.backup.ledger import Ledger
 
 INTEGRITY = 7  # the exit code
@@ -307,6 +306,4 @@ def play(story: Callable[[Scene], None], processes: Processes, data: Path) -> ob
     return scene.found
 
 
-def cases() -> dict[str, Case]:
-    stories = (slow, full, denied, away, damaged, healed, killed, clock, https)
-    return {story.__name__: partial(play, story) for story in stories}
+CASES = (slow, full, denied, away, damaged, healed, killed, clock, https)

@@ -1,6 +1,5 @@
 """Every disk of the group is wiped while Milvus inserts, flushes, compacts and collects garbage."""
 
-import argparse
 import random
 import signal
 import threading
@@ -14,7 +13,6 @@ from harness.backups import One, Three, lose_and_restore
 from harness.checks import Failed, require
 from harness.etcd_client import Client, rpc
 from harness.object_store import Store
-from harness.processes import Processes
 from harness.waiting import wait_for
 from lab import story
 from lab.milvus import BRISK, Standalone
@@ -77,16 +75,18 @@ class Writer(threading.Thread):
 
 
 class Wipes:
-    def __init__(self, options: argparse.Namespace, processes: Processes, data: Path) -> None:
-        self.is_calm, self.dice = options.calm, random.Random(options.seed)
-        self.group = (One if options.members == 1 else Three)(processes, data / "group")
+    """If it is `calm`, no compaction runs in the last 2 s before a loss."""
+
+    def __init__(self, group: One | Three, bucket: bool, calm: bool, seed: int) -> None:
+        self.group, self.is_calm, self.dice = group, calm, random.Random(seed)
+        processes, data = group.processes, group.data.parent
         self.location = str(self.group.backups if isinstance(self.group, One) else data / "backups")
-        if options.bucket:
+        if bucket:
             store = Store(processes, data / "minio")
             self.location, self.group.variables = store.location("group"), store.variables
         if isinstance(self.group, Three):
             self.group.settings["QUORATE_BACKUP__TO"] = self.location
-        elif options.bucket:
+        elif bucket:
             self.group.arguments.append(f"--backup-to={self.location}")
         self.group.start()
         self.milvus = Standalone(processes, data / "milvus", self.group)
@@ -161,10 +161,3 @@ class Wipes:
         self.group.order("milvus", "allow-cleanup")
         found["rows after another restart"] = self.start_and_count("after another restart")
         return found
-
-
-def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
-    with Processes(data / "logs") as processes:
-        wipes = Wipes(options, processes, data)
-        for number in range(1, options.times + 1):
-            found[f"wipe {number}"] = wipes.once()

@@ -23,13 +23,12 @@ from harness.command_line import Typed
 from harness.etcd_client import Client, rpc
 from harness.etcd_server import save
 from harness.object_store import ADMIN, BUCKET, PORT, Store, listens
-from harness.paths import ETCDCTL
+from harness.paths import ETCDCTL, TOOLS
 from harness.processes import Processes, tool
 from harness.remedies import printed
 from harness.waiting import wait_for
-from lab.backup import Case
-from lab.backup.programs import WOODPECKER
 
+WOODPECKER = TOOLS / "woodpecker/usr/bin/woodpecker"
 LOG, OWN_PORT = "dml_0", 9100
 LOST, UNCHECKED = "milvus_segments_lost", "milvus_reserve_unchecked"
 FAR, KILLS = 500, 20
@@ -392,15 +391,13 @@ def aged(scene: Scene) -> object:
     return found
 
 
-def cases() -> dict[str, Case]:
-    def on(storage: str, play: Callable[[Scene], object]) -> Case:
-        return lambda processes, data: play(Scene(processes, data, storage))
-
-    both: dict[str, Callable[[Scene], object]] = {"behind": behind, "aged": aged}
-    both["far-behind"] = far_behind
-    made = {f"{name}-{it}": on(it, both[name]) for name in both for it in ("files", "minio")}
-    # On files Woodpecker waits 5 s at the end of each segment.
-    made |= {"other-ways": on("minio", other_ways), "interrupted": on("files", interrupted)}
-    made["deleted-files"] = on("files", partial(deleted, members=1))
-    made["deleted-minio"] = on("minio", partial(deleted, members=3))
-    return made | {"truncated": on("minio", truncated), "expired": on("files", expired)}
+# Each case, and where its log is. On files Woodpecker waits 5 s at the end of each segment.
+CASES: dict[str, tuple[Callable[[Scene], object], str]] = {
+    f"{case.__name__}-{it}": (case, it)
+    for case in (behind, aged, far_behind)
+    for it in ("files", "minio")
+}
+CASES |= {"other_ways": (other_ways, "minio"), "interrupted": (interrupted, "files")}
+CASES["deleted-files"] = partial(deleted, members=1), "files"
+CASES["deleted-minio"] = partial(deleted, members=3), "minio"
+CASES |= {"truncated": (truncated, "minio"), "expired": (expired, "files")}

@@ -1,6 +1,5 @@
 """Milvus creates many collections and restarts with them, on Quorate and on etcd 3.5 in turns."""
 
-import argparse
 import shutil
 import sys
 import time
@@ -55,11 +54,11 @@ def start(milvus: Standalone, names: list[str]) -> float:
     return time.monotonic() - begin
 
 
-def take_turn(side: str, options: argparse.Namespace, data: Path) -> Seconds:
-    names = [f"collection_{number}" for number in range(options.collections)]
+def take_turn(side: str, count: int, data: Path) -> Seconds:
+    names = [f"collection_{number}" for number in range(count)]
     with Processes(data / "logs") as processes:
-        folder, both = data / "group", options.coordinator == "quorate"
-        group = Source(processes, folder, 3) if side == "etcd" else Quorate(processes, folder, both)
+        folder = data / "group"
+        group = Source(processes, folder, 3) if side == "etcd" else Quorate(processes, folder)
         group.start()
         milvus = Standalone(processes, data / "milvus", group)
         milvus.start()
@@ -68,18 +67,17 @@ def take_turn(side: str, options: argparse.Namespace, data: Path) -> Seconds:
         seconds["start"] = start(milvus, names)
         kill(milvus, group)
         group.check()
-    if not options.keep:
-        shutil.rmtree(data)
+    shutil.rmtree(data)
     return seconds
 
 
-def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
+def run(count: int, rounds: int, data: Path, found: dict[str, object]) -> None:
     found["etcd version"] = tool(PROGRAMS["3.5"] / "etcd", "--version").split()[2]
-    found["collections"] = options.collections
+    found["collections"] = count
     turns = {side: list[Seconds]() for side in SIDES}
-    for number in range(1, options.rounds + 1):
+    for number in range(1, rounds + 1):
         for side in SIDES if number % 2 else reversed(SIDES):
-            turns[side].append(seconds := take_turn(side, options, data / f"{side}-{number}"))
+            turns[side].append(seconds := take_turn(side, count, data / f"{side}-{number}"))
             text = ", ".join(f"{step} {it:.2f} s" for step, it in seconds.items())
             print(f"round {number}, {side}: {text}", file=sys.stderr, flush=True)
     slower = list[str]()

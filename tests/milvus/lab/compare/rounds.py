@@ -1,39 +1,34 @@
 """Takes the turns, and judges the medians."""
 
-import argparse
 import sys
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 from statistics import median
 
-from harness.checks import Failed
 from harness.groups import Quorate
 from harness.processes import Processes
 from harness.speed import IS_JUDGED
-from lab.compare import PARTS, large
+from lab.compare import large
 from lab.compare.small import GONE_WITHIN, Small
 from lab.compare.stage import Stage
 
+PARTITION_ROWS = 15_000
 MOST_IDLE_CALLS = 10.0  # a second
 
 
 class Rounds:
     def __init__(
-        self,
-        options: argparse.Namespace,
-        processes: Processes,
-        data: Path,
-        found: dict[str, object],
+        self, rounds: int, processes: Processes, data: Path, found: dict[str, object]
     ) -> None:
-        self.options, self.processes, self.data, self.found = options, processes, data, found
+        self.rounds, self.processes, self.data, self.found = rounds, processes, data, found
         self.broken = list[str]()
 
-    def turns(self, both: bool = True) -> Iterator[bool]:
+    def turns(self) -> Iterator[bool]:
         """Whether it is ours; who begins changes with the round."""
-        for number in range(self.options.rounds):
+        for number in range(self.rounds):
             print(f"round {number + 1}", file=sys.stderr, flush=True)
-            yield from (number % 2 == 0, number % 2 == 1) if both else (True,)
+            yield from (number % 2 == 0, number % 2 == 1)
 
     def note(self, what: str, values: list[float]) -> float:
         self.found[what] = {
@@ -49,8 +44,8 @@ class Rounds:
         if IS_JUDGED and ours > own:
             self.broken.append(f"{what}: slower than with Milvus' own coordinator")
 
-    def loads(self) -> None:
-        rows, partitions = self.options.rows, self.options.partitions
+    def loads(self, rows: int) -> None:
+        partitions = max(4, rows // PARTITION_ROWS)
         stage = Stage(self.processes, self.data / "large", separate=True)
         stage.prepare(partial(large.fill, self.data, rows, partitions))
         seconds: dict[bool, list[float]] = {True: [], False: []}
@@ -61,41 +56,23 @@ class Rounds:
                 seconds[ours].append(large.load(handler, rows))
         self.no_slower(f"load of {rows} rows in {partitions} partitions", seconds)
 
-    def small(self, loads: bool, idle: bool) -> None:
-        small = Small(self.options.collections)
+    def small(self, count: int, idle_seconds: int) -> None:
+        small = Small(count)
         stage = Stage(self.processes, self.data / "small", separate=False)
         stage.prepare(small.fill)
         seconds: dict[bool, list[float]] = {True: [], False: []}
         rates, drops = list[dict[str, float]](), list[tuple[float, int]]()
-        for ours in self.turns(both=loads):
+        for ours in self.turns():
             with stage.turn(ours) as (group, handler):
                 seconds[ours].append(small.load(handler))
-                if isinstance(group, Quorate) and idle:
-                    rates.append(small.idle(group, handler, self.options.idle_for))
-                if isinstance(group, Quorate) and loads:
+                if isinstance(group, Quorate):
+                    rates.append(small.idle(group, handler, idle_seconds))
                     drops.append(small.drop(group, handler))
-        if loads:
-            self.no_slower(f"load of {len(small.names)} collections", seconds)
-            self.note("seconds from Milvus' end of the drops", [it for it, _ in drops])
-            if left := max(left for _, left in drops):
-                self.broken.append(
-                    f"{left} collections are left {GONE_WITHIN:.0f} s after the drops"
-                )
-        if idle:
-            rate = self.note("idle: our calls a second", [sum(it.values()) for it in rates])
-            self.found["idle: by method, last round"] = {
-                k: round(v, 2) for k, v in rates[-1].items()
-            }
-            if rate > MOST_IDLE_CALLS:
-                self.broken.append(f"{rate:.1f} calls a second when idle")
-
-    def run(self) -> None:
-        parts = self.options.part or PARTS
-        if unknown := set(parts) - set(PARTS):
-            raise Failed(f"there is no part {', '.join(sorted(unknown))}")
-        if "loads" in parts:
-            self.loads()
-        if "small" in parts or "idle" in parts:
-            self.small("small" in parts, "idle" in parts)
-        if self.broken:
-            raise Failed("; ".join(self.broken))
+        self.no_slower(f"load of {len(small.names)} collections", seconds)
+        self.note("seconds from Milvus' end of the drops", [it for it, _ in drops])
+        if left := max(left for _, left in drops):
+            self.broken.append(f"{left} collections are left {GONE_WITHIN:.0f} s after the drops")
+        rate = self.note("idle: our calls a second", [sum(it.values()) for it in rates])
+        self.found["idle: by method, last round"] = {k: round(v, 2) for k, v in rates[-1].items()}
+        if rate > MOST_IDLE_CALLS:
+            self.broken.append(f"{rate:.1f} calls a second when idle")

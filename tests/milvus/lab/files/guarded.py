@@ -9,7 +9,7 @@ from harness.remedies import printed
 from harness.waiting import wait_for
 from lab.files.damages import CLOCK_AHEAD, NAMES, fill, save
 from lab.files.site import Site, all_rows
-from lab.moving.guards import HELD, PATIENCE
+from lab.moving.site import HELD, PATIENCE
 
 
 def refusal(site: Site) -> str:

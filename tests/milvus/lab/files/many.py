@@ -1,6 +1,5 @@
 """Time, memory and requests of a check of many files. No Milvus runs: the test writes the keys."""
 
-import argparse
 import itertools
 import json
 import os
@@ -18,6 +17,7 @@ from harness.processes import Processes
 from harness.relay import HttpRelay
 
 FIELDS, LOGS, FIRST_ID = 10, 10, 450_000_000_000_000_000
+OBJECTS = 5_000  # in MinIO, whose requests are counted
 PAGE = 1_000
 
 
@@ -73,13 +73,11 @@ def bare_listing(folder: Path) -> float:
     return round(time.monotonic() - began, 2)
 
 
-def run(
-    options: argparse.Namespace, processes: Processes, data: Path, found: dict[str, object]
-) -> None:
+def run(count: int, processes: Processes, data: Path, found: dict[str, object]) -> None:
     group = Quorate(processes, data / "group", False)
     group.numbers = (1,)
     group.start()
-    for files in (options.files // 10, options.files):
+    for files in (count // 10, count):
         root = f"of-{files}"
         for path in (data / root / it for it in fill(group, root, files)):
             path.parent.mkdir(parents=True, exist_ok=True)
@@ -90,9 +88,9 @@ def run(
         found[f"{files} files"] = cost | {"seconds of find": bare_listing(data / root)}
     store = Store(processes, data / "minio")
     with ThreadPoolExecutor(4) as pool:
-        paths = fill(group, "bucket", options.objects)
+        paths = fill(group, "bucket", OBJECTS)
         list(pool.map(lambda it: store.put(f"files/{it}", b"x"), paths))
     group.variables, relay = store.variables, HttpRelay(f"127.0.0.1:{PORT}")
-    cost = measure(group, "bucket", store.location("files", relay.port), options.objects)
-    found[f"{options.objects} objects"] = cost | {"requests": len(relay.requests)}
-    require(len(relay.requests) <= options.objects // PAGE + 1, f"{relay.requests}")
+    cost = measure(group, "bucket", store.location("files", relay.port), OBJECTS)
+    found[f"{OBJECTS} objects"] = cost | {"requests": len(relay.requests)}
+    require(len(relay.requests) <= OBJECTS // PAGE + 1, f"{relay.requests}")

@@ -13,8 +13,7 @@ from harness.object_store import ADMIN, BUCKET, PORT, Store
 from harness.processes import Command, Processes
 from lab import story
 from lab.milvus import BRISK, Standalone
-from lab.moving.cleanup import HASTY
-from lab.moving.guards import until_sessions_end
+from lab.moving.site import HASTY, until_sessions_end
 
 Report = dict[str, Any]
 FOLDERS = ("insert_log", "delta_log", "stats_log", "index_files")

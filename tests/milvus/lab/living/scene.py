@@ -18,8 +18,10 @@ from lab.milvus import BRISK, Milvus, Separate
 
 
 class Scene:
-    def __init__(self, group: Group, data: Path, found: dict[str, object]) -> None:
-        self.group, self.data, self.found = group, data, found
+    def __init__(self, group: Group, data: Path) -> None:
+        self.group, self.data = group, data
+        self.found = dict[str, object]()
+        self.usual: Separate | None = None
         self.inside = Inside(group)
         self.made = list[Milvus]()  # a message broker lives only as long as its object
 
@@ -31,11 +33,12 @@ class Scene:
         return made
 
     def separate(self, **settings: str) -> Separate:
-        """Three query nodes, ready for use."""
-        milvus = self.milvus(Separate, False, **settings)
-        milvus.start()
-        self.connect(milvus)
-        return milvus
+        """Three query nodes, ready for use. An earlier case may have started them."""
+        if self.usual is None:
+            self.usual = self.milvus(Separate, False, **settings)
+            self.usual.start()
+        self.connect(self.usual)
+        return self.usual
 
     def connect(self, milvus: Milvus) -> None:
         for node in nodes(milvus):

@@ -14,7 +14,7 @@ from harness.etcd_client import rpc
 from harness.groups import Quorate
 from harness.processes import Processes
 from harness.waiting import wait_for
-from lab.moving.slips import META, SEGMENTS, remedy
+from lab.moving.site import META, SEGMENTS, undo_of
 
 COUNT, BATCH, FIRST_ID = 100_000, 100, 449_000_000_000_000_000
 PREFIX = SEGMENTS.encode()
@@ -70,7 +70,7 @@ def undo(group: Quorate, client: etcd_client.Client, command: list[str]) -> str:
     typed.succeeds(f"{COUNT} to put back")
     seconds = time.monotonic() - begin
     check(client)
-    require(not remedy(group), "the finding stays")
+    require(not undo_of(group), "the finding stays")
     return f"{seconds:.1f} s; the longest read took {longest:.1f} s"
 
 
@@ -85,7 +85,7 @@ def run(processes: Processes, data: Path, found: dict[str, object]) -> None:
         puts = [rpc.RequestOp(request_put=rpc.PutRequest(key=k, value=v)) for k, v in pairs]
         client.keys.Txn(rpc.TxnRequest(success=puts), timeout=60)
     delete(client)
-    found["from the group"] = undo(group, client, remedy(group))
+    found["from the group"] = undo(group, client, undo_of(group))
 
     delete(client)
     revision = client.keys.Range(rpc.RangeRequest(key=collection), timeout=60).header.revision
@@ -97,6 +97,6 @@ def run(processes: Processes, data: Path, found: dict[str, object]) -> None:
         return bool(backup and backup["through_ms"] >= deleted_ms - 1)
 
     wait_for("the backup", 120, is_stored)
-    command = [*remedy(group), "--backup", str(group.data / "backup")]
+    command = [*undo_of(group), "--backup", str(group.data / "backup")]
     found["from the backup"] = undo(group, client, command)
     group.order("health")

@@ -1,12 +1,9 @@
 """A running Milvus moves from three members of etcd to three of Quorate, and back."""
 
-import argparse
 import shutil
 import time
 from functools import partial
 from pathlib import Path
-
-from pymilvus import connections
 
 from harness.checks import require
 from harness.command_line import Typed
@@ -115,13 +112,3 @@ class Migration:
         self.milvus.check()
         longest = max(pauses["inserts"], pauses["metadata writes"])
         require(not IS_JUDGED or longest <= PAUSE, f"writes paused for {longest} s on the way in")
-
-
-def run(options: argparse.Namespace, data: Path, found: dict[str, object]) -> None:
-    """Each round has a new Milvus. Every move ends its watches as compacted, and a data node of
-    2.3.5 panics the fourth time that it hears that."""
-    for number in range(1, options.rounds + 1):
-        found[f"round {number}"] = figures = dict[str, object]()
-        with Processes(data / "logs" / str(number)) as processes:
-            Migration(processes, data / str(number), options.separate, figures).run(options.signal)
-            connections.disconnect("default")

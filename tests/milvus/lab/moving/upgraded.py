@@ -10,7 +10,7 @@ from lab import story
 from lab.living.table import Table
 from lab.living.upgrade import LEVEL, Mixed
 from lab.milvus import BRISK, Standalone
-from lab.moving.guards import until_sessions_end
+from lab.moving.site import until_sessions_end
 
 SETTINGS = """
 [milvus]

@@ -4,41 +4,30 @@ import argparse
 import hashlib
 import json
 import shutil
-import subprocess
 import sys
-import tempfile
 from collections import Counter
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from itertools import count
 from pathlib import Path
 
 from harness.checks import Failed
-from lab.milvus import QUERY_NODES
-from lab.stories import draw
+from harness.groups import Etcd, Quorate
+from harness.network import run_apart
+from harness.processes import Processes
 from lab.stories.calls import text
 from lab.stories.coverage import lacking, tally
 from lab.stories.differences import differences
+from lab.stories.meanwhile import Overlapping
 from lab.stories.model import Model
 from lab.stories.rules import Verdict, verdict
 from lab.stories.shrink import shrink
 from lab.stories.steps import Json, Story
+from lab.stories.teller import Teller
 
 # A kept transcript also depends on how the calls are made and their answers written down.
 RECORDERS = ("calls", "client", "describe", "model", "reads", "rows", "rules", "teller")
-
-
-def stories(options: argparse.Namespace) -> list[Story]:
-    if options.replay:
-        return [Story.parse(options.replay.read_text())]
-    nodes = QUERY_NODES if options.separate or options.kills else 1
-    compaction = {"on": (0, 1), "off": (), "even": (0,)}[options.compaction]
-    return [
-        draw.story(seed, options.steps, nodes, seed % 2 in compaction, options.kills)
-        for seed in options.seeds
-    ]
 
 
 def lines(story: Story) -> list[str]:
@@ -55,46 +44,35 @@ def say(*said: str) -> None:
     print("\n".join(said), file=sys.stderr, flush=True)
 
 
+def transcript(story: Story, is_ours: bool, folder: Path) -> Json:
+    told: Json = {"records": []}
+    try:
+        with Processes(folder / "logs") as processes:
+            group = (Quorate if is_ours else Etcd)(processes, folder / "group", is_ours)
+            group.start()
+            (Overlapping if is_ours else Teller)(story, processes, group, folder).run(told)
+    except Failed as error:
+        told["failure"] = {"step": None, "what": "no story was told", "text": str(error)}
+    # As a kept one is read, so that both compare alike.
+    return dict(json.loads(json.dumps(told)))
+
+
 class Series:
     def __init__(self, options: argparse.Namespace, data: Path) -> None:
         self.options, self.data = options, data
-        self.tries, self.tellers = count(1), list[subprocess.Popen[bytes]]()
+        self.tries = count(1)
         sources = (Path(__file__).with_name(f"{name}.py").read_bytes() for name in RECORDERS)
         self.recorder = hashlib.sha256(b"".join(sources)).hexdigest()[:8]
 
-    @contextmanager
-    def pool(self) -> Iterator[ThreadPoolExecutor]:
-        """After an interruption it waits for no story, but each ends its processes."""
-        pool = ThreadPoolExecutor(self.options.jobs)
-        try:
-            yield pool
-        finally:
-            pool.shutdown(wait=False, cancel_futures=True)
-            for teller in list(self.tellers):
-                teller.terminate()
-                teller.wait()
-
     def tell(self, story: Story, coordinator: str, folder: Path) -> Json:
-        """In a process of its own, which has a network of its own."""
         folder = folder / coordinator
         folder.mkdir(parents=True)
-        file = folder / "story.json"
-        file.write_text(story.json())
-        command: list[str | Path] = ["setpriv", "--pdeathsig", "KILL", "--", sys.executable]
-        command += ["-m", "lab", "tell", file, "--keep", folder, "--coordinator", coordinator]
-        command += ["--etcd", "quorate" if coordinator == "quorate" else "real"]
-        transcript, errors = folder / "transcript.json", folder / "errors.txt"
-        with transcript.open("w") as out, errors.open("w") as err:
-            teller = subprocess.Popen(command, stdout=out, stderr=err)
-        self.tellers.append(teller)
-        teller.wait()
+        (folder / "story.json").write_text(story.json())
+        told = run_apart(partial(transcript, story, coordinator == "quorate", folder))
+        (folder / "transcript.json").write_text(json.dumps(told, indent=1))
         for bulky in ("milvus", "group"):
             shutil.rmtree(folder / bulky, ignore_errors=True)
-        told: Json = json.loads(transcript.read_text() or "{}")
-        if teller.returncode != 0:
-            why = told.get("failed", errors.read_text()[-2000:])
-            told["failure"] = {"step": None, "what": "no story was told", "text": why}
-        return {"records": [], **told}
+        return told
 
     def reference(self, story: Story, folder: Path) -> Json:
         """What Milvus' own coordinator answers, on etcd itself."""
@@ -131,16 +109,12 @@ class Series:
             return next((it["step"] for it in alike), None)
 
         story = replace(story, steps=story.steps[: failure["step"] + 1])
-        return story if self.options.no_shrink else shrink(story, fails, self.options.shrink_for)
+        return shrink(story, fails, self.options.shrink_for) if self.options.shrink_for else story
 
     def report(self, story: Story, failures: list[Json]) -> None:
         said = [f"seed {story.seed} FAILS"]
         said += [f"  step {it['step']}, {it['what']}: {it['text']}" for it in failures]
-        if not self.options.keep:  # a race may not come again
-            kept = tempfile.mkdtemp(prefix=f"quorate-seed-{story.seed}-")
-            shutil.copytree(self.data / f"seed-{story.seed}", kept, dirs_exist_ok=True)
-            said.append(f"  its logs are in {kept}")
-        say(*said)
+        say(*said, f"  its logs are in {self.data / f'seed-{story.seed}'}")
         if failures[0]["step"] is None:
             return
         short = self.shortest(story, failures[0])
@@ -149,17 +123,16 @@ class Series:
         said = [f"seed {story.seed} ({how}), the shortest story found for `{failures[0]['what']}`:"]
         say(*said, *(f"    {line}" for line in lines(short)))
 
-    def run(self, found: dict[str, object]) -> None:
-        told, options = stories(self.options), self.options
-        if options.coordinator == "milvus" and any(story.kills for story in told):
+    def run(self, told: list[Story], found: dict[str, object]) -> None:
+        alone = self.options.on_etcd
+        if alone and any(story.kills for story in told):
             raise Failed("stories with kills are for Quorate alone")
-        with self.pool() as pool:
+        with ThreadPoolExecutor(self.options.jobs) as pool:
             running = []
             for story in told:
                 folder = self.data / f"seed-{story.seed}"
                 folder.mkdir(parents=True)
                 judge = None if story.kills else pool.submit(self.reference, story, folder)
-                alone = options.coordinator == "milvus"
                 running.append(
                     (None if alone else pool.submit(self.tell, story, "quorate", folder), judge)
                 )
