@@ -3,6 +3,7 @@
 pub(crate) mod awaited;
 mod change;
 pub(crate) mod found;
+pub(crate) mod founders;
 mod may_stop;
 pub(crate) mod recover;
 mod unfence;

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use console::{Code, Failure, Output, pairs, render};
+use remedy::Problem;
 use restore::source::file as source;
 use server::offline::{Error, LogReport, SnapshotReport};
 
@@ -36,7 +37,7 @@ pub(crate) fn log_inspect(directory: &Path, output: &Output) -> Result<(), Failu
         let reason = format!("{}: no such directory", directory.display());
         return Err(Failure::new(Code::NotFound, reason));
     }
-    let report = server::offline::log_inspect(directory)?;
+    let report = server::offline::log_inspect(directory).map_err(Problem::from)?;
     output.show(&report, log_text)?;
     if report.damage.is_empty() {
         return Ok(());

@@ -6,6 +6,7 @@ use clap::Args;
 use console::stream::STDERR;
 use console::{Code, Failure, stop};
 use futures::StreamExt;
+use remedy::Problem;
 use server::config::{Config, LogConfig, LogFormat};
 use server::standalone;
 use tracing_subscriber::prelude::*;
@@ -99,7 +100,7 @@ impl Write for VisibleLines {
 fn ended(error: server::Error) -> Failure {
     let text = error.to_string();
     let code = match error {
-        server::Error::Standalone(refusal) => return refusal.into(),
+        server::Error::Standalone(refusal) => return Problem::from(refusal).into(),
         error if error.is_integrity() => Code::Integrity,
         server::Error::Listen { .. } | server::Error::Start(_) => Code::Conflict,
         // Service managers do not restart after a wrong configuration.

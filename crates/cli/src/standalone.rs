@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 use console::{Failure, Output, Progress, pairs, parse};
-use remedy::{Command, command};
+use remedy::{Command, Problem, command};
 use restore::destination::volume::{self, Assessment, Setup};
 use restore::source::etcd::Verdict;
 use restore::{Refusal, Request};
@@ -93,7 +93,7 @@ async fn dry_run(setup: &Setup, backup_dir: Option<&Path>, output: &Output) -> R
     let progress = Progress::spinner(output, "reading etcd's data");
     let judged = volume::dry_run(setup, backup_dir).await;
     drop(progress);
-    let (found, start) = judged?;
+    let (found, start) = judged.map_err(Problem::from)?;
     let lacks_consent = matches!(start, Err(Refusal::Salvageable(_)));
     let next = (lacks_consent || (start.is_ok() && !found.stale)).then(|| {
         let typed = std::env::args_os().filter(|word| word != "--dry-run");
@@ -104,7 +104,7 @@ async fn dry_run(setup: &Setup, backup_dir: Option<&Path>, output: &Output) -> R
     });
     let refusal = start.as_ref().err().map(Refusal::to_string);
     output.show(&Rehearsed { found, refusal, next }, Rehearsed::text)?;
-    Ok(start?)
+    Ok(start.map_err(Problem::from)?)
 }
 
 impl Rehearsed {

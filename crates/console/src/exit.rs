@@ -3,6 +3,8 @@
 
 use std::process::ExitCode;
 
+use remedy::{Code, Problem};
+
 /// Shown at the end of `--help`.
 pub const EXIT_CODES: &str = "\
 Exit codes:
@@ -17,20 +19,6 @@ Exit codes:
   8  not allowed: the caller is unknown, or lacks the role
  10  `balance plan --detailed-exitcode`: there is something to do
 The reason is the last line on standard error.";
-
-/// The class of an unsuccessful end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Code {
-    Failed,
-    Usage,
-    NotFound,
-    Conflict,
-    Unavailable,
-    Unhealthy,
-    Integrity,
-    Denied,
-    Changes,
-}
 
 /// An unsuccessful end, or one that nobody listens to any more.
 #[derive(Debug, PartialEq, Eq)]
@@ -47,11 +35,15 @@ impl From<std::convert::Infallible> for Failure {
     }
 }
 
+impl From<Problem> for Failure {
+    fn from(Problem { code, reason }: Problem) -> Self {
+        Self::Because(code, reason)
+    }
+}
+
 impl Failure {
     pub fn new(code: Code, reason: impl Into<String>) -> Self {
-        let reason: String = reason.into();
-        let one_line: Vec<&str> = reason.split_whitespace().collect();
-        Self::Because(code, one_line.join(" "))
+        Problem::new(code, reason).into()
     }
 
     pub fn failed(reason: impl Into<String>) -> Self {

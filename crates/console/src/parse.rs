@@ -6,9 +6,6 @@ use std::time::Duration;
 use bytesize::ByteSize;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 
-/// As good as for ever, and still safe to add to a clock.
-const DURATION_MAX: Duration = Duration::from_secs(1_000_000 * 31_557_600);
-
 /// Accepts `host:port`.
 pub fn address(text: &str) -> Result<String, String> {
     let allowed = || "must be host:port with a port from 1 to 65535".to_owned();
@@ -31,7 +28,7 @@ pub fn directory() -> impl TypedValueParser<Value = PathBuf> {
 pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = input::duration(text)
         .ok_or_else(|| "must be a duration such as 500ms, 10s or 2m".to_owned())?;
-    if duration > DURATION_MAX {
+    if duration > input::DURATION_MAX {
         return Err("must be at most a million years".to_owned());
     }
     Ok(duration)
@@ -55,14 +52,7 @@ pub fn bytes(text: &str) -> Result<u64, String> {
 
 /// Accepts a revision, also as events write it after a restore: `g1.37`.
 pub fn revision(text: &str) -> Result<u64, String> {
-    let with_generation = || {
-        let (generation, count) = text.strip_prefix(['g', 'G'])?.split_once('.')?;
-        let (generation, count) = (generation.parse::<u16>().ok()?, count.parse::<u64>().ok()?);
-        let bits = crate::render::REVISION_COUNT_BITS;
-        (count >> bits == 0).then_some((u64::from(generation) << bits) | count)
-    };
-    let revision = text.parse().ok().or_else(with_generation);
-    revision.ok_or_else(|| "must be a revision such as 37 or g1.37".to_owned())
+    input::revision(text).ok_or_else(|| "must be a revision such as 37 or g1.37".to_owned())
 }
 
 /// Accepts the id of a replica, also as events write it: `r1`.
@@ -82,7 +72,25 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{bytes, span};
+    use input::Moment;
+
+    use super::{Duration, bytes, span};
+
+    #[test]
+    fn a_moment_is_a_revision_a_time_or_an_age() {
+        assert_eq!("12".parse(), Ok(Moment::Revision(12)));
+        assert_eq!("g1.12".parse(), Ok(Moment::Revision((1 << 48) + 12)));
+        for text in ["10m", "10 minutes ago", "9 min 60s ago"] {
+            assert_eq!(text.parse(), Ok(Moment::Ago(Duration::from_secs(600))), "{text}");
+        }
+        for text in ["2023-11-14T22:13:20.000Z", "2023-11-14 23:13:20+01:00"] {
+            assert_eq!(text.parse(), Ok(Moment::Time(1_700_000_000_000)), "{text}");
+        }
+        for wrong in ["", "ago", "10 ago", "-5m", "2023-11-14 22:13", "soon", "g1.281474976710656"]
+        {
+            assert!(wrong.parse::<Moment>().is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn spans_last_a_second_at_least() {

@@ -2,10 +2,8 @@
 
 use client::proto::{ChannelPhase, MemberState, NodeStatus, Role};
 use comfy_table::Table;
+use input::REVISION_COUNT_BITS;
 pub use input::moments::time;
-
-/// The bits of a revision below its generation.
-pub(crate) const REVISION_COUNT_BITS: u32 = 48;
 
 /// `37`, or after the first restore `g1.37`.
 pub fn revision(revision: u64) -> String {

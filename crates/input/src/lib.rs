@@ -4,7 +4,9 @@
 mod directory;
 mod duration;
 pub mod file;
+mod moment;
 pub mod moments;
+mod printed_time;
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -14,6 +16,10 @@ use unicode_normalization::UnicodeNormalization;
 
 pub use self::directory::directory;
 pub use self::duration::duration;
+pub use self::moment::{Moment, REVISION_COUNT_BITS, revision};
+
+/// As good as for ever, and still safe to add to a clock.
+pub const DURATION_MAX: Duration = Duration::from_secs(1_000_000 * 31_557_600);
 
 /// Takes off blanks, also the invisible ones that come with text copied from a page.
 pub fn trim(text: &str) -> &str {

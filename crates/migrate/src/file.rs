@@ -129,7 +129,7 @@ fn recount(
 }
 
 fn pairs(store: &Store) -> impl Iterator<Item = Result<KeyValue, Failure>> {
-    store.keys().map(|read| read.map(pair).map_err(unreadable))
+    store.keys().map(|read| Ok(pair(read.map_err(unreadable)?)))
 }
 
 fn pair(Key { key, value, created, modified, version, lease }: Key) -> KeyValue {

@@ -83,13 +83,14 @@ impl StoredFlags {
             &Options { wal_dir, skips_hash_check, ..Options::default() },
             self.salvage,
         )
+        .map_err(Failure::from)
     }
 
     pub(crate) fn plan(&self, stored: &Stored, milvus_roots: Vec<String>) -> Result<Plan, Failure> {
         let (kind, etcd_losses) = (stored.kind, stored.verdict.lost());
         let (generation, accepts_loss) = (self.generation, self.salvage);
         let facts = Facts { milvus_is_stopped: self.milvus_is_stopped, ..Facts::default() };
-        Facts { kind, etcd_losses, milvus_roots, generation, accepts_loss, ..facts }.plan()
+        Ok(Facts { kind, etcd_losses, milvus_roots, generation, accepts_loss, ..facts }.plan()?)
     }
 }
 

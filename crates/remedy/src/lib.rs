@@ -7,6 +7,7 @@ extern crate alloc;
 
 mod command;
 mod effect;
+mod problem;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use core::{fmt, ops};
 
 pub use command::{Bytes, Command, Word, quoted};
 pub use effect::{Cost, Place};
+pub use problem::{Code, Problem};
 
 /// What mends something, in words and with the commands among them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,14 +5,12 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use backup::Location;
-use client::proto::MemberAddress;
-use console::{Code, Failure};
 use coordinator::verdict::pods::Pod;
-use proto::v1::FindBackupsResponse;
-use remedy::{Command, Remedy, command, remedy};
+use proto::v1::{FindBackupsResponse, MemberAddress};
+use remedy::{Code, Command, Problem, Remedy, command, remedy};
 
 use crate::Backup;
-use crate::destination::founders::{self, Answers};
+use crate::destination;
 use crate::known::{Known, families, newest};
 use crate::listing::{Listing, is_blank};
 
@@ -111,12 +109,11 @@ pub fn for_silent_place(location: &Location) -> (FindBackupsResponse, Remedy) {
 
 /// # Errors
 /// When one of the members that are to found an empty group sees a backup, or cannot tell.
-pub fn check_bootstrap(answers: &Answers) -> Result<(), Failure> {
-    let mut reported = answers.reported.iter().filter(|_| answers.in_a_group.is_empty());
-    let Some(found) = reported.find(|it| !it.finding.is_empty()) else { return Ok(()) };
+pub fn check_bootstrap(reported: &[FindBackupsResponse]) -> Result<(), Problem> {
+    let Some(found) = reported.iter().find(|it| !it.finding.is_empty()) else { return Ok(()) };
     let FindBackupsResponse { finding, remedy, .. } = found;
     let reason = format!("no empty group was formed, because {finding}: {remedy} (BACKUP_FOUND)");
-    Err(Failure::new(Code::Conflict, reason))
+    Err(Problem::new(Code::Conflict, reason))
 }
 
 /// The same for backups in `dir`, which the members cannot see. `release`: of their Helm chart.
@@ -126,16 +123,12 @@ pub fn check_bootstrap(answers: &Answers) -> Result<(), Failure> {
 pub async fn check_files(
     dir: &Path,
     members: &[MemberAddress],
-    answers: &Answers,
     release: Option<&str>,
-) -> Result<(), Failure> {
-    if !answers.in_a_group.is_empty() {
-        return Ok(());
-    }
+) -> Result<(), Problem> {
     let listing = Listing::of(&Location::Directory(dir.to_owned())).await;
     let (mut known, dir) = (listing.known(), dir.display());
     known.retain(|it| !is_blank(it));
-    let target = Command::from_iter(members.iter().map(founders::words));
+    let target = Command::from_iter(members.iter().map(destination::words));
     let choices = Choices::among(&known, &[], false, &target);
     let pod = members.first().and_then(|it| Pod::at(&it.peer_address, it.member, release));
     let why = match (&listing.error, known.is_empty()) {
@@ -151,7 +144,7 @@ pub async fn check_files(
         ),
     };
     let reason = format!("no empty group was formed, because {why} (BACKUP_FOUND)");
-    Err(Failure::new(Code::Conflict, reason))
+    Err(Problem::new(Code::Conflict, reason))
 }
 
 fn unreadable(location: &str, error: &str) -> (String, Remedy) {
@@ -221,5 +214,5 @@ fn command(known: &Known, is_shared: bool, target: &Command) -> Command {
 
 /// A member's log does not turn milliseconds into dates, as the command line does.
 fn time(known: &Known) -> String {
-    console::render::time(known.position.written_ms)
+    input::moments::time(known.position.written_ms)
 }

@@ -1,6 +1,5 @@
-//! What a state holds and how far its source could be read, in numbers and as a table for people.
+//! What a state holds and how far its source could be read.
 
-use console::{pairs, render};
 use raft::offline::Beginning;
 use serde::Serialize;
 use state::State;
@@ -84,34 +83,6 @@ impl Contents {
             key_revision: keys.revision().0,
             milvus: if keys.is_importing() { Vec::new() } else { MilvusContents::of(state) },
         }
-    }
-
-    /// Of an etcd, only the keys are worth showing: the rest was made up to hold them.
-    pub(crate) fn table(&self, source: &str, is_of_etcd: bool) -> String {
-        let Self { cluster_id, generation, collections, collections_loaded, .. } = self;
-        let Self { keys, leases, key_revision, .. } = self;
-        let keys = if self.unfinished_import {
-            String::from("none: those of an unfinished import are not restored")
-        } else {
-            format!("{keys} at revision {key_revision}, {leases} leases")
-        };
-        let milvus = self.milvus.iter().map(|it| format!("{}: {}", it.root, it.summary));
-        let ours = |text| if is_of_etcd { String::new() } else { text };
-        // Beside a Milvus, zeros for what it does not use would read as a total loss.
-        let is_used = self.workers + self.channels + collections > 0;
-        let own = |text| if is_used || self.milvus.is_empty() { ours(text) } else { String::new() };
-        pairs([
-            ("source", source.to_owned()),
-            ("of group", ours(format!("{cluster_id}, generation {generation}"))),
-            ("revision", ours(render::revision(self.revision))),
-            ("last write", render::time(self.now_ms)),
-            ("workers", own(self.workers.to_string())),
-            ("channels", own(self.channels.to_string())),
-            ("collections", own(format!("{collections}, {collections_loaded} loaded"))),
-            ("segments", own(self.segments.to_string())),
-            ("Milvus", Vec::from_iter(milvus).join("; ")),
-            ("keys", keys),
-        ])
     }
 }
 

@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use backup::{GENERATION_NOTE as NAME, Location, Repository};
-use console::{Code, Failure, Output};
+use remedy::{Code, Problem};
 use state::epoch::Revision;
 
 /// The last generation that a group can have.
 pub const GENERATION_MAX: u16 = Revision::GENERATION_MAX;
 
-pub(crate) enum Record {
+/// Where that file is.
+pub enum Record {
     Folder(PathBuf),
     Bucket(Repository),
     Pipe,
@@ -26,10 +27,12 @@ impl Record {
         }
     }
 
-    pub(crate) async fn read(&self) -> Result<u16, Failure> {
+    /// # Errors
+    /// When the file cannot be read, or holds no number.
+    pub async fn read(&self) -> Result<u16, Problem> {
         let unreadable = |why: &dyn std::fmt::Display| {
             let remedy = "correct it, or give --generation";
-            Failure::new(Code::Conflict, format!("{}: {why}; {remedy}", self.path().display()))
+            Problem::new(Code::Conflict, format!("{}: {why}; {remedy}", self.path().display()))
         };
         let content = match self {
             Self::Folder(_) => match fs::read(self.path()) {
@@ -47,14 +50,15 @@ impl Record {
         number.map_err(|_| unreadable(&"it must hold the last generation, as a number"))
     }
 
-    pub(crate) async fn note(&self, generation: u16, output: &Output) {
-        if let Err(why) = self.write(generation).await {
-            let next = generation + 1;
-            output.note(&format!("warning: {why}: give the next restore `--generation {next}`"));
-        }
+    /// # Errors
+    /// When it cannot be written, with what the next restore needs instead.
+    pub async fn note(&self, generation: u16) -> Result<(), String> {
+        let next = generation + 1;
+        let advised = |why| format!("{why}: give the next restore `--generation {next}`");
+        self.write(generation).await.map_err(advised)
     }
 
-    pub(crate) async fn write(&self, generation: u16) -> Result<(), String> {
+    async fn write(&self, generation: u16) -> Result<(), String> {
         let text = format!("{generation}\n");
         let written = match self {
             Self::Folder(folder) => replace(folder, &text).map_err(|error| error.to_string()),

@@ -1,6 +1,7 @@
 //! Every way to begin a group from old data. A `source` is read, the pure `plan` says what that
-//! gives and refuses what lacks consent, the `guards` protect Milvus, and a `target` takes it.
-//! Called by `cli`, by `server` for `standalone` and empty members, and by `migrate`.
+//! gives and refuses what lacks consent, the `guards` protect Milvus, and a `destination` takes it.
+//! Nothing is printed here. Called by `cli`, by `server` for `standalone` and empty members, and by
+//! `migrate`.
 
 pub mod advice;
 pub mod backup_dir;
@@ -19,7 +20,10 @@ pub mod source;
 mod storage;
 mod users;
 
-pub use generation::GENERATION_MAX;
+pub use generation::{GENERATION_MAX, Record};
+pub use outlook::Outlook;
 pub use refusal::Refusal;
-pub use request::Request;
+pub use request::{Places, Planned, Request};
 pub use source::backup::Backup;
+pub use state::keys::memory::Memory;
+pub use state::snapshot::DigestMismatch;

@@ -7,8 +7,8 @@ mod tests;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use console::{Code, Failure, render};
 use input::moments::time;
+use remedy::{Code, Problem};
 use serde::Serialize;
 use state::epoch::Revision;
 
@@ -17,7 +17,7 @@ use crate::known::{FORK, Known, Position, is_fork, newest};
 use crate::users::Users;
 use crate::{GENERATION_MAX, guards};
 
-const CODE_BYTES: usize = 6;
+const CODE_BITS: u32 = 48;
 
 /// What a source is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -70,6 +70,8 @@ pub struct Facts {
     pub milvus_is_stopped: bool,
     /// What the keys themselves show to be wrong.
     pub warnings: Vec<String>,
+    /// Why the files of Milvus may be an old copy.
+    pub old_storage: Option<String>,
     /// Other backups: beside the source, and where the target keeps its own.
     pub known: Vec<Known>,
     /// The sources among them that this process has seen itself; members have reported the others.
@@ -141,7 +143,8 @@ pub enum Objection {
 }
 
 impl Kind {
-    pub(crate) const fn is_of_etcd(self) -> bool {
+    #[must_use]
+    pub const fn is_of_etcd(self) -> bool {
         matches!(self, Self::EtcdSnapshot | Self::EtcdDirectory)
     }
 }
@@ -149,19 +152,20 @@ impl Kind {
 impl Facts {
     /// # Errors
     /// When no generation can be chosen. What needs consent is in the plan.
-    pub fn plan(&self) -> Result<Plan, Failure> {
+    pub fn plan(&self) -> Result<Plan, Problem> {
         let newer = self.newer();
         let is_whole = self.etcd_losses.is_empty() && !self.is_partial;
         let is_guarded = !(self.wanted == Wanted::TakeOver && is_whole);
         let mut warnings = Vec::from_iter(newer.iter().map(|it| self.words_for(it)));
         warnings.extend(self.unlisted.iter().map(|(place, why)| unlisted(place, why)));
         let objection = self.objection(warnings.first(), !newer.is_empty());
+        let objection = objection.or_else(|| self.old_storage.clone().map(Objection::Other));
         warnings.extend(self.beside());
         warnings.extend([self.ends_early(), self.stranger(), self.loss()].into_iter().flatten());
         warnings.extend(self.warnings.iter().cloned());
         let generation = self.generation()?;
         // The letter keeps YAML and Helm from reading it as a number.
-        let code = format!("g{generation}-{}", render::hex(&self.mark.to_be_bytes()[..CODE_BYTES]));
+        let code = format!("g{generation}-{:012x}", self.mark >> (u128::BITS - CODE_BITS));
         Ok(Plan {
             other_code: self.confirmed.clone().filter(|it| *it != code),
             code,
@@ -321,7 +325,7 @@ impl Facts {
     fn lost(&self) -> Vec<String> {
         let mut lost = vec![match self.position.written_ms {
             0 => String::from("any write after the last one in this source, which has no time"),
-            written_ms => format!("any write after {}", render::time(written_ms)),
+            written_ms => format!("any write after {}", time(written_ms)),
         }];
         if let Some(reach) = self.reach.as_ref().filter(|reach| reach.entries_lost > 0) {
             let Reach { entries_lost, last_index, .. } = reach;
@@ -332,7 +336,7 @@ impl Facts {
     }
 
     /// The one that was asked for, or the first above the source's and all that were used.
-    fn generation(&self) -> Result<u16, Failure> {
+    pub(crate) fn generation(&self) -> Result<u16, Problem> {
         let related = self.known.iter().filter(|it| it.position.is_related_to(&self.position));
         let mut used =
             related.map(|it| it.position.generation).fold(self.used_generation, u16::max);
@@ -344,18 +348,18 @@ impl Facts {
                      Only if that group is lost for good, repeat with `--generation {}`",
                     used.saturating_add(1)
                 );
-                return Err(Failure::new(Code::Conflict, reason));
+                return Err(Problem::new(Code::Conflict, reason));
             }
         }
         let old = self.position.generation;
         let new = self.generation.unwrap_or(old.max(used).saturating_add(1));
         if new <= old || new > GENERATION_MAX {
             let allowed = format!("must be above {old}, and at most {GENERATION_MAX}");
-            return Err(Failure::usage(format!("--generation {new}: {allowed}")));
+            return Err(Problem::usage(format!("--generation {new}: {allowed}")));
         }
         if new <= used {
             let reason = format!("--generation {new}: generations up to {used} were used before");
-            return Err(Failure::usage(reason));
+            return Err(Problem::usage(reason));
         }
         Ok(new)
     }
@@ -363,19 +367,20 @@ impl Facts {
 
 impl Plan {
     /// The last line of a preview.
-    pub(crate) fn confirmation(&self) -> String {
+    #[must_use]
+    pub fn confirmation(&self) -> String {
         format!("this plan has the code {}", self.code)
     }
 
     /// # Errors
     /// When it needs a consent that was not given.
-    pub fn check(&self) -> Result<(), Failure> {
+    pub fn check(&self) -> Result<(), Problem> {
         if let Some(other) = &self.other_code {
             let reason = format!(
                 "nothing was changed: {other} is not the plan that is shown here. It was carried \
                  out already, or the data has changed since its preview"
             );
-            return Err(Failure::new(Code::Conflict, reason));
+            return Err(Problem::new(Code::Conflict, reason));
         }
         let fault = if self.source_kind == Kind::Directory { "damaged" } else { "incomplete" };
         let reason = match &self.objection {
@@ -391,7 +396,7 @@ impl Plan {
                 format!("{why}. To go on all the same, repeat with --accept-loss")
             }
         };
-        Err(Failure::new(Code::Integrity, reason))
+        Err(Problem::new(Code::Integrity, reason))
     }
 }
 

@@ -4,8 +4,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use console::{Code, Failure};
-use remedy::{Command, command};
+use remedy::{Code, Command, Problem, command};
 
 use crate::destination::volume::Nearby;
 
@@ -129,7 +128,7 @@ impl Refusal {
     }
 }
 
-impl From<Refusal> for Failure {
+impl From<Refusal> for Problem {
     fn from(refusal: Refusal) -> Self {
         let code = match &refusal {
             refusal if refusal.is_damage() => Code::Integrity,

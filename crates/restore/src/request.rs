@@ -1,13 +1,14 @@
-//! From what the operator has typed to a plan: reads the source, looks for newer backups wherever
-//! some may be, and hands the facts to `plan`. Every target begins here.
+//! From what the operator has typed to a plan: reads the source, gathers the facts from wherever
+//! newer backups may be, and hands them to `plan`. Every destination begins here.
 
 use std::path::{Path, PathBuf};
 
 use backup::{Location, Repository, Until};
-use console::{Code, Failure, Moment, Output, Progress};
 use coordinator::clock::wall_ms;
 use coordinator::replay::Held;
+use input::Moment;
 use proto::v1::FindBackupsResponse;
+use remedy::{Code, Problem};
 
 use crate::contents::Reach;
 use crate::files;
@@ -15,7 +16,7 @@ use crate::generation::Record;
 use crate::known::{Known, mark_copies, newest};
 use crate::listing::{Listing, is_blank, is_same};
 use crate::outlook::Outlook;
-use crate::plan::{Facts, Kind, Objection, Wanted};
+use crate::plan::{Facts, Kind, Plan, Wanted};
 use crate::source::{self, Read, etcd};
 use crate::storage::Evidence;
 use crate::users::Users;
@@ -42,9 +43,9 @@ pub struct Request {
     pub etcd: etcd::Options,
 }
 
-/// Where the target has its own backups. A source from anywhere else is compared with them.
+/// Where the destination has its own backups. A source from anywhere else is compared with them.
 #[derive(Debug, Default)]
-pub(crate) struct Places {
+pub struct Places {
     pub(crate) locations: Vec<Location>,
     /// What empty members see at their `backup.to`, which this process may be unable to read.
     pub(crate) reported: Vec<FindBackupsResponse>,
@@ -54,35 +55,73 @@ pub(crate) struct Places {
     pub(crate) replaced_users: Option<Backup>,
 }
 
+/// All that a plan is made of.
+struct Gathered {
+    facts: Facts,
+    /// It has the users that the facts name.
+    read: Read,
+    evidence: Evidence,
+}
+
+/// Nothing has changed yet.
+pub struct Planned {
+    pub outlook: Outlook,
+    /// Where the generation is to be noted.
+    pub record: Record,
+    backup: Backup,
+    evidence: Evidence,
+}
+
 impl Request {
-    pub(crate) async fn read(&self, output: &Output) -> Result<Read, Failure> {
-        let _progress = Progress::spinner(output, "reading the backup");
+    /// # Errors
+    /// When the source cannot be read, or has no such state.
+    pub async fn read(&self) -> Result<Read, Problem> {
         source::read(self).await
     }
 
-    /// `record`: where the generation will be noted. `read` gets the users that the plan names.
-    pub(crate) async fn plan(
+    /// # Errors
+    /// When no generation can be chosen, or memory is short. What needs consent is in the plan.
+    pub async fn plan(
         &self,
-        read: &mut Read,
+        read: Read,
+        places: &Places,
+        record: Record,
+    ) -> Result<Planned, Problem> {
+        let Gathered { facts, read, mut evidence } = self.gather(read, places, &record).await?;
+        let milvus_files = std::mem::take(&mut evidence.files);
+        let outlook = Outlook { milvus_files, ..read.outlook(facts.plan()?) };
+        Ok(Planned { outlook, record, backup: read.backup, evidence })
+    }
+
+    /// What a restore of this source has given that is done already, as this generation.
+    ///
+    /// # Errors
+    /// When the source cannot be restored at all.
+    pub fn repeated(&self, read: &Read, generation: u16) -> Result<Outlook, Problem> {
+        let plan = Facts { generation: None, successor: None, ..self.facts(read) }.plan()?;
+        Ok(read.outlook(Plan { generation, ..plan }))
+    }
+
+    async fn gather(
+        &self,
+        mut read: Read,
         places: &Places,
         record: &Record,
-        output: &Output,
-    ) -> Result<Outlook, Failure> {
-        let _progress = Progress::spinner(output, "looking for newer backups");
-        let (mut facts, held) = (self.facts(read), Held::of(read.backup.state()));
+    ) -> Result<Gathered, Problem> {
+        let (mut facts, held) = (self.facts(&read), Held::of(read.backup.state()));
         let noted = match (record.read().await, record) {
             (Ok(noted), _) => noted,
             (Err(_), _) if self.generation.is_some() => 0,
             // It is old enough to be archived, and the timelines show all generations that wrote.
-            (Err(failure), Record::Bucket(_)) => {
-                facts.warnings.extend(failure.reason().map(String::from));
+            (Err(problem), Record::Bucket(_)) => {
+                facts.warnings.push(problem.reason);
                 0
             }
-            (Err(failure), Record::Folder(_) | Record::Pipe) => return Err(failure),
+            (Err(problem), Record::Folder(_) | Record::Pipe) => return Err(problem),
         };
         let own = read.beside.iter().map(|it| it.catalog.generation).max();
         facts.used_generation = noted.max(own.unwrap_or(0));
-        let listings = gather(read, places, &mut facts).await;
+        let listings = list(&read, places, &mut facts).await;
         let stranger = places.newest_stranger(&facts);
         if read.later.is_none() {
             // Names promise more than damage has left.
@@ -113,17 +152,18 @@ impl Request {
             let replaced = places.replaced.as_ref().zip(places.replaced_users.as_ref());
             users.mind_login_of(replaced, stranger.as_ref(), &read.backup).await;
         }
-        held.finish().map_err(|why| Failure::new(Code::Conflict, why))?;
-        let (warnings, mark) = (around.warnings, read.backup.mark());
-        let mut plan = Facts { users, warnings, mark, ..facts }.plan()?;
+        held.finish().map_err(|why| Problem::new(Code::Conflict, why))?;
         let (later, storage) = (successor.or(later), self.milvus_storage.as_ref());
-        read.evidence =
-            Evidence::gather(&read.backup, later.as_ref(), storage, plan.generation).await;
-        plan.warnings.append(&mut read.evidence.warnings);
-        let objection = read.evidence.objection.take().filter(|_| !self.accepts_loss);
-        plan.objection = plan.objection.or(objection.map(Objection::Other));
-        let milvus_files = std::mem::take(&mut read.evidence.files);
-        Ok(Outlook { milvus_files, ..Outlook::of(read, plan) })
+        let evidence =
+            Evidence::gather(&read.backup, later.as_ref(), storage, facts.generation()?).await;
+        let facts = Facts {
+            users,
+            warnings: [around.warnings, evidence.warnings.clone()].concat(),
+            mark: read.backup.mark(),
+            old_storage: evidence.objection.clone(),
+            ..facts
+        };
+        Ok(Gathered { facts, read, evidence })
     }
 
     fn deleted_files(&self, backup: &Backup, later: Option<&Backup>) -> Option<String> {
@@ -139,7 +179,7 @@ impl Request {
         files::warning((backup.state(), at), later, Timestamp(wall_ms()))
     }
 
-    pub(crate) fn facts(&self, read: &Read) -> Facts {
+    fn facts(&self, read: &Read) -> Facts {
         let Read { backup, kind, name, wanted, .. } = read;
         let mut warnings = read.notes.clone();
         if let (Some(Moment::Revision(_)), Wanted::Named) = (self.at, wanted) {
@@ -173,6 +213,12 @@ impl Request {
 }
 
 impl Places {
+    /// For members without data, which have said what they see at their `backup.to`.
+    #[must_use]
+    pub fn reported(reported: Vec<FindBackupsResponse>) -> Self {
+        Self { reported, ..Self::default() }
+    }
+
     /// The newest backup of the target, if it has nothing to do with the source. A survivor and an
     /// etcd that is taken over keep the clients that they have, and so open nothing.
     fn newest_stranger(&self, facts: &Facts) -> Option<Known> {
@@ -195,24 +241,37 @@ impl Places {
     }
 }
 
-impl Read {
+impl Planned {
     /// What the new group is made of.
-    pub(crate) fn beginning(&self) -> Result<Backup, Failure> {
-        let mut backup = self.backup.clone();
-        backup.end_sessions().map_err(|why| Failure::new(Code::Conflict, why))?;
-        Ok(backup.fitted(&self.evidence))
+    ///
+    /// # Errors
+    /// When the sessions in it cannot be ended.
+    pub fn into_beginning(self) -> Result<(Backup, Outlook, Record), Problem> {
+        Ok((beginning(self.backup, &self.evidence)?, self.outlook, self.record))
     }
 }
 
-impl Outlook {
-    pub(crate) fn of(read: &Read, plan: crate::plan::Plan) -> Self {
-        let (backup, reach) = (read.backup.contents(), read.backup.reach.clone());
-        Self { backup, plan, reach, timeline: read.timeline.clone(), milvus_files: Vec::new() }
+impl Read {
+    /// Whether a group that began with this witness was restored from this source.
+    #[must_use]
+    pub fn begins_with(&self, witness: &[u8]) -> bool {
+        beginning(self.backup.clone(), &Evidence::default())
+            .is_ok_and(|it| *witness == it.witness())
     }
+
+    fn outlook(&self, plan: Plan) -> Outlook {
+        let (backup, reach) = (self.backup.contents(), self.backup.reach.clone());
+        Outlook { backup, plan, reach, timeline: self.timeline.clone(), milvus_files: Vec::new() }
+    }
+}
+
+fn beginning(mut backup: Backup, evidence: &Evidence) -> Result<Backup, Problem> {
+    backup.end_sessions().map_err(|why| Problem::new(Code::Conflict, why))?;
+    Ok(backup.fitted(evidence))
 }
 
 /// Lists every place once. What is wrong beside a source that was named stops nothing.
-async fn gather(read: &Read, places: &Places, facts: &mut Facts) -> Vec<Listing> {
+async fn list(read: &Read, places: &Places, facts: &mut Facts) -> Vec<Listing> {
     let mut listings = read.beside.clone();
     for location in &places.locations {
         let listed = listings.iter().find(|it| is_same(&it.location, location));

@@ -104,7 +104,8 @@ impl Users {
     }
 
     /// For the table of a plan; empty if nothing differs.
-    pub(crate) fn text(&self) -> String {
+    #[must_use]
+    pub fn text(&self) -> String {
         let Some(later) = &self.later_backup else { return String::new() };
         let more = self.differences.len().checked_sub(NAMED_MAX).filter(|count| *count > 0);
         let more = more.map(|count| format!("and {count} more, which `-o json` lists"));

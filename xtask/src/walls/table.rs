@@ -36,8 +36,7 @@ const OURS: [(&str, &str); 25] = [
     ("lab", "client console proto net"),
     (
         "restore",
-        "backup coordinator client console etcd-file milvus-files milvus-guard state proto input \
-         net raft",
+        "backup coordinator etcd-file milvus-files milvus-guard state proto input net raft",
     ),
     ("migrate", "restore client console etcd-file milvus-files milvus-guard state proto input net"),
     (

@@ -106,7 +106,7 @@ pub(super) async fn verify(
     let damage = timelines.iter().find_map(|it| it.verified.damage.first().cloned());
     output.show(&Timelines { timelines }, |all| all.text(Checked::text))?;
     let Some(first) = damage else { return Ok(()) };
-    Err(opened.failure(&Error::Damaged(format!("{first}; {REPAIR}"))))
+    Err(opened.failure(&Error::Damaged(format!("{first}; {REPAIR}"))).into())
 }
 
 fn listed<'a>(opened: &Opened, timeline: &'a Timeline) -> Listed<'a> {

@@ -49,6 +49,6 @@ impl Stored {
     async fn past(&self, at: Option<Moment>, output: &Output) -> Result<Past, Failure> {
         let _progress = Progress::spinner(output, "reading the backup");
         let opened = Opened::named(self.backup.as_deref().unwrap_or("")).await?;
-        opened.past(self.timeline.as_deref(), at).await
+        Ok(opened.past(self.timeline.as_deref(), at).await?)
     }
 }

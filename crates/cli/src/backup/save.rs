@@ -11,6 +11,7 @@ use client::proto::{BackupRequest, DescribeKeySpaceRequest, ImportPhase};
 use console::{
     Code, Consistency, Failure, Global, Moment, Output, Progress, connect, render, stop,
 };
+use remedy::Problem;
 use restore::backup_dir::{new_name, prune, prune_surplus};
 use restore::source::file::is_stream;
 use restore::source::folder_of;
@@ -87,7 +88,8 @@ pub(crate) async fn run(arguments: Save, global: &Global, output: &Output) -> Re
         _ = stop::requested(false) => return Err(Failure::failed("interrupted: nothing was saved")),
     };
     partial.as_file().sync_all().map_err(broken)?;
-    let (cluster_id, index) = server::offline::snapshot_origin(partial.path())?;
+    let (cluster_id, index) =
+        server::offline::snapshot_origin(partial.path()).map_err(Problem::from)?;
     let file = file.unwrap_or_else(|| dir.join(new_name(&cluster_id)));
     partial.persist_noclobber(&file).or_else(|failed| rename(failed, &file)).map_err(broken)?;
     backup::sync_folder(&dir).map_err(broken)?;

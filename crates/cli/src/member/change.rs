@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::founders::warn_if_fragile;
 use clap::{Args, Subcommand};
 use client::Operator;
 use client::proto::change_members_request::Change as Wire;
@@ -12,7 +13,6 @@ use client::proto::{
 use console::parse::duration;
 use console::{Code, Failure, Global, Output, Progress, connect_to};
 use futures::future::try_join_all;
-use restore::destination::founders::warn_if_fragile;
 use serde::Serialize;
 
 use super::member_address;

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use super::founders::{Answers, addresses, existing, warn_if_fragile};
 use clap::Args;
 use client::Operator;
 use client::proto::{
@@ -11,7 +12,6 @@ use client::proto::{
 };
 use console::{Code, Failure, Global, Output, Progress, connect_to};
 use restore::advice;
-use restore::destination::founders::{Answers, addresses, existing, warn_if_fragile};
 use serde::Serialize;
 use server::SERVED;
 
@@ -67,9 +67,11 @@ pub(crate) async fn bootstrap(
     } else {
         // The member that is asked checks only its own `backup.to`.
         let answers = Answers::of(&operator, &members, global).await;
-        advice::check_bootstrap(&answers)?;
-        if let Some(dir) = &backup_dir {
-            advice::check_files(dir, &members, &answers, helm_release.as_deref()).await?;
+        if answers.in_a_group.is_empty() {
+            advice::check_bootstrap(&answers.reported)?;
+            if let Some(dir) = &backup_dir {
+                advice::check_files(dir, &members, helm_release.as_deref()).await?;
+            }
         }
         patient.bootstrap(request).await
     };

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 use console::{Failure, Global, Output};
-use restore::destination::survivor::{self, Options};
 
 use crate::backup::restore::PlanFlags;
+use crate::backup::restore::survivor::{self, Options};
 use crate::key_flags::{self, KeyFlags};
 
 #[derive(Debug, Args)]
@@ -57,5 +57,5 @@ pub(crate) async fn run(
         }
     };
     let options = Options { member, backup_to, is_confirmed };
-    survivor::recover(&plan.request(data_dir)?, &options, global, output).await
+    survivor::recover(&plan.request(data_dir)?, options, global, output).await
 }

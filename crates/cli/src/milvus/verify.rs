@@ -159,9 +159,7 @@ impl Verified {
                         (it.source, it.timeline, it.position.written_ms);
                     self.backups.push(Witness { source, timeline, written_ms, known_files });
                 }
-                Err(failure) => {
-                    report.remarks.push(unread(&it.source, failure.reason().unwrap_or("")))
-                }
+                Err(problem) => report.remarks.push(unread(&it.source, &problem.reason)),
             }
         }
         self.backups.retain(|it| it.known_files > 0);

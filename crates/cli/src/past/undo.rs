@@ -12,6 +12,7 @@ use client::proto::{
     self, StageUndoRequest, UndoPlan, UndoRequest, UndoResponse, UndoScope, WriteOptions,
 };
 use console::{Code, Failure, Global, Moment, Output, connect, render, table};
+use remedy::Problem;
 use restore::Backup;
 use serde_json::json;
 
@@ -146,7 +147,7 @@ async fn present(global: &Global, output: &Output) -> Result<Backup, Failure> {
     let mut file = tempfile::NamedTempFile::new().map_err(broken)?;
     let write = |piece: &[u8]| file.write_all(piece).map_err(broken);
     crate::backup::save::download(None, write, global, output).await?;
-    Ok(Backup::read(file.path(), None)?)
+    Ok(Backup::read(file.path(), None).map_err(Problem::from)?)
 }
 
 fn failure(error: client::Error) -> Failure {

@@ -4,7 +4,6 @@
 use std::io;
 use std::path::Path;
 
-use console::{Code, Failure};
 use coordinator::ancestry;
 use coordinator::replay::{Held, Past, seed};
 use input::moments::time;
@@ -14,6 +13,7 @@ use raft::offline::{
     read_snapshot, replay,
 };
 use raft::{Lineage, Member, OfflineError, RestoreError, Seed, Successor};
+use remedy::{Code, Problem};
 use state::command::{Command, Request};
 use state::epoch::Revision;
 use state::ids::Text;
@@ -37,7 +37,7 @@ pub struct Backup {
     /// If it is the directory of a fenced member.
     pub(crate) successor: Option<Successor>,
     /// Of its group, as far as the source knows them.
-    pub(crate) members: Vec<Member>,
+    pub members: Vec<Member>,
     /// Woodpecker's keys, if the state has none left.
     pub(crate) kept_logs: Option<Later>,
     pub(super) index: Option<u64>,
@@ -111,7 +111,7 @@ impl Backup {
 
     /// Two restores of the same files get the same id, and so the later group fences the earlier.
     pub(crate) fn of_etcd(state: State, written_ms: u64) -> Self {
-        let cluster_id = console::render::hex(&state.witness().0);
+        let cluster_id = String::from_iter(state.witness().0.map(|byte| format!("{byte:02x}")));
         Self { written_ms: Some(written_ms), ..Self::new(cluster_id, state) }
     }
 
@@ -140,10 +140,10 @@ impl Backup {
     pub(crate) async fn beside<E>(
         &self,
         end: impl Future<Output = Result<Self, E>>,
-    ) -> Result<Option<Self>, Failure> {
+    ) -> Result<Option<Self>, Problem> {
         let held = Held::of(&self.state);
         let end = end.await.ok();
-        held.finish().map(|()| end).map_err(|why| Failure::new(Code::Conflict, why))
+        held.finish().map(|()| end).map_err(|why| Problem::new(Code::Conflict, why))
     }
 
     /// Itself, if it has that revision.

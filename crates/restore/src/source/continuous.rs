@@ -8,12 +8,13 @@ use backup::{
     Catalog, Error, Location, Reader, Replay, Repository, Restored, Timeline, Until, Unusable,
     Verified,
 };
-use console::{Code, Failure, Moment};
 use coordinator::clock::wall_ms;
 use coordinator::replay::{self, ambiguous};
+use input::Moment;
 use input::moments::time;
 use raft::offline::read_snapshot;
 use raft::{EntryMeta, Fault, RestoreError};
+use remedy::{Code, Problem};
 use state::epoch::{Revision, Timestamp};
 
 use super::Read;
@@ -44,9 +45,9 @@ impl Opened {
     ///
     /// # Errors
     /// When there is none, or its store cannot be read.
-    pub async fn named(text: &str) -> Result<Self, Failure> {
+    pub async fn named(text: &str) -> Result<Self, Problem> {
         let none =
-            || Failure::new(Code::NotFound, format!("{text}: there is no continuous backup"));
+            || Problem::new(Code::NotFound, format!("{text}: there is no continuous backup"));
         let opened = Self::of(&Part::of(Path::new(text))?.ok_or_else(none)?).await?;
         Some(opened).filter(|it| !it.catalog.timelines.is_empty()).ok_or_else(none)
     }
@@ -55,12 +56,12 @@ impl Opened {
     ///
     /// # Errors
     /// When there is none, or more than one.
-    pub fn choose(&self, name: Option<&str>, until: Until) -> Result<&Timeline, Failure> {
+    pub fn choose(&self, name: Option<&str>, until: Until) -> Result<&Timeline, Problem> {
         if let Some((part, name)) = self.timeline.as_ref().zip(name)
             && !part.starts_with(name)
         {
             let reason = format!("the source is in timeline {part}, but --timeline is {name}");
-            return Err(Failure::usage(reason));
+            return Err(Problem::usage(reason));
         }
         let chosen = self.catalog.choose(self.timeline.as_deref().or(name), until);
         chosen.map_err(|error| self.failure(&error))
@@ -70,13 +71,13 @@ impl Opened {
     ///
     /// # Errors
     /// When the backup lacks it.
-    pub async fn past(&self, name: Option<&str>, at: Option<Moment>) -> Result<Past, Failure> {
+    pub async fn past(&self, name: Option<&str>, at: Option<Moment>) -> Result<Past, Problem> {
         let until = until(at);
         let timeline = self.choose(name, until)?;
         let backup = self.replay_to(timeline, at).await?;
         if let Some(reach) = backup.reach.as_ref().filter(|reach| reach.is_lossy()) {
             let why = format!("the backup lacks that moment: {}", reach.damage.join("; "));
-            return Err(Failure::new(Code::Integrity, why));
+            return Err(Problem::new(Code::Integrity, why));
         }
         let ends_early = match wanted(timeline, until, &backup) {
             Wanted::Time { at_ms, end_ms } if end_ms < at_ms => {
@@ -89,23 +90,23 @@ impl Opened {
 
     /// # Errors
     /// When the store cannot be read. Damage is in the result.
-    pub async fn verify(&self, timeline: &Timeline) -> Result<Verified, Failure> {
+    pub async fn verify(&self, timeline: &Timeline) -> Result<Verified, Problem> {
         let verified = Reader::new(&self.repository, timeline).verify::<Backup>().await;
         verified.map_err(|error| self.failure(&error))
     }
 
     /// With the exit code for its kind.
     #[must_use]
-    pub fn failure(&self, error: &Error) -> Failure {
+    pub fn failure(&self, error: &Error) -> Problem {
         failure(&self.location, error)
     }
 
-    async fn of(part: &Part) -> Result<Self, Failure> {
+    async fn of(part: &Part) -> Result<Self, Problem> {
         let open = async |location: &Location| {
             let repository = Repository::open(location);
             let catalog = Catalog::read(&repository).await.map_err(|it| failure(location, &it))?;
             let (location, timeline) = (location.clone(), part.timeline.clone());
-            Ok::<Self, Failure>(Self { location, repository, catalog, timeline })
+            Ok::<Self, Problem>(Self { location, repository, catalog, timeline })
         };
         match (open(&part.location).await?, &part.outer) {
             (opened, Some(outer)) if opened.catalog.timelines.is_empty() => open(outer).await,
@@ -114,7 +115,7 @@ impl Opened {
     }
 
     /// Only the end of a timeline knows every step of the clock, and so what a time means.
-    async fn replay_to(&self, timeline: &Timeline, at: Option<Moment>) -> Result<Backup, Failure> {
+    async fn replay_to(&self, timeline: &Timeline, at: Option<Moment>) -> Result<Backup, Problem> {
         let Until::Time(time_ms) = until(at) else { return self.replay(timeline, until(at)).await };
         let end = self.replay(timeline, Until::End).await?;
         let (calendar, last_write) = (end.state().calendar(), end.state().now());
@@ -139,17 +140,17 @@ impl Opened {
         }
         found.dedup_by_key(|it| it.0);
         last.filter(|_| found.len() == 1).ok_or_else(|| {
-            Failure::new(Code::Conflict, ambiguous(found.into_iter().map(|it| it.1)))
+            Problem::new(Code::Conflict, ambiguous(found.into_iter().map(|it| it.1)))
         })
     }
 
-    async fn replay(&self, timeline: &Timeline, until: Until) -> Result<Backup, Failure> {
+    async fn replay(&self, timeline: &Timeline, until: Until) -> Result<Backup, Problem> {
         let backup = Backup::replay(&self.repository, timeline, until).await;
         backup.map_err(|error| self.failure(&error))
     }
 }
 
-pub(super) async fn read(part: Part, request: &Request) -> Result<Read, Failure> {
+pub(super) async fn read(part: Part, request: &Request) -> Result<Read, Problem> {
     let (opened, name) = (Opened::of(&part).await?, request.timeline.as_deref());
     let at = match (&part.snapshot, request.at) {
         (None, at) => at,
@@ -159,7 +160,7 @@ pub(super) async fn read(part: Part, request: &Request) -> Result<Read, Failure>
             Some(Moment::Revision(revision.ok_or_else(missing)?))
         }
         (Some(_), Some(_)) => {
-            return Err(Failure::usage("a snapshot has one moment: with --at, name its timeline"));
+            return Err(Problem::usage("a snapshot has one moment: with --at, name its timeline"));
         }
     };
     let until = until(at);
@@ -264,7 +265,7 @@ fn wanted(timeline: &Timeline, until: Until, found: &Backup) -> Wanted {
     Wanted::Time { at_ms, end_ms: if goes_on { end_ms.max(at_ms) } else { end_ms } }
 }
 
-fn failure(location: &Location, error: &Error) -> Failure {
+fn failure(location: &Location, error: &Error) -> Problem {
     let code = match error {
         Error::Store(_) | Error::Missing(_) => Code::Unavailable,
         Error::Damaged(_) => Code::Integrity,
@@ -272,5 +273,5 @@ fn failure(location: &Location, error: &Error) -> Failure {
         Error::OutOfReach(_) => Code::NotFound,
         Error::Ambiguous(_) | Error::TooLarge(_) => Code::Conflict,
     };
-    Failure::new(code, format!("{location}: {error}"))
+    Problem::new(code, format!("{location}: {error}"))
 }

@@ -6,10 +6,10 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use console::{Code, Failure};
 use etcd_file::{is_database, unpacker};
 use raft::offline::read_snapshot;
 use raft::{OfflineError, RestoreError};
+use remedy::{Code, Problem};
 
 use crate::Backup;
 
@@ -66,7 +66,7 @@ impl Error {
     }
 }
 
-impl From<Error> for Failure {
+impl From<Error> for Problem {
     fn from(error: Error) -> Self {
         let code = match &error {
             error if error.is_integrity() => Code::Integrity,
@@ -87,15 +87,15 @@ pub fn is_stream(path: &Path) -> bool {
 ///
 /// # Errors
 /// What `reader` returns, or what the file is instead of a backup.
-pub fn read<T>(given: &Path, reader: impl FnOnce(&Path) -> Result<T, Error>) -> Result<T, Failure> {
+pub fn read<T>(given: &Path, reader: impl FnOnce(&Path) -> Result<T, Error>) -> Result<T, Problem> {
     Input::open(given)?.read(reader)
 }
 
 impl Input {
-    pub(crate) fn open(given: &Path) -> Result<Self, Failure> {
+    pub(crate) fn open(given: &Path) -> Result<Self, Problem> {
         if input::file::is_stdin(given) && io::stdin().is_terminal() {
             let reason = "`-` reads a backup from standard input, which is a terminal";
-            return Err(Failure::usage(reason));
+            return Err(Problem::usage(reason));
         }
         let content =
             if is_stream(given) { Content::of_stream(given) } else { Ok(Content::InPlace) };
@@ -111,7 +111,7 @@ impl Input {
     }
 
     /// The state in a backup file, which must have the revision `at`.
-    pub(crate) fn backup(self, at: Option<u64>) -> Result<Backup, Failure> {
+    pub(crate) fn backup(self, at: Option<u64>) -> Result<Backup, Problem> {
         let Content::Stream(stream) = self.content else {
             return self.read(|path| Backup::read(path, at));
         };
@@ -123,23 +123,21 @@ impl Input {
     /// Errors name what was given, and not its copy.
     pub(crate) fn with_path<T>(
         self,
-        reader: impl FnOnce(&Path) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+        reader: impl FnOnce(&Path) -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
         let copy = match self.content {
             Content::InPlace => return reader(&self.given),
             Content::Stream(stream) => spool(stream).map_err(|it| uncopied(&self.given, &it))?,
             Content::Copy(copy) => copy,
         };
         let path = path_of(&copy);
-        reader(Path::new(&path)).map_err(|failure| match failure {
-            Failure::Because(code, why) => {
-                Failure::Because(code, why.replace(&path, &self.given.display().to_string()))
-            }
-            Failure::Unread => failure,
+        reader(Path::new(&path)).map_err(|Problem { code, reason }| Problem {
+            code,
+            reason: reason.replace(&path, &self.given.display().to_string()),
         })
     }
 
-    fn read<T>(self, reader: impl FnOnce(&Path) -> Result<T, Error>) -> Result<T, Failure> {
+    fn read<T>(self, reader: impl FnOnce(&Path) -> Result<T, Error>) -> Result<T, Problem> {
         self.with_path(|path| reader(path).map_err(|error| explained(path, error)))
     }
 }
@@ -158,13 +156,13 @@ impl Content {
     }
 }
 
-fn explained(path: &Path, error: Error) -> Failure {
+fn explained(path: &Path, error: Error) -> Problem {
     let name = path.display();
     match unpacker(path) {
-        Some(unpack) => Failure::usage(format!(
+        Some(unpack) => Problem::usage(format!(
             "{name} is compressed: pipe it through `{unpack}`, and give `-` as the file"
         )),
-        None if is_database(path) => Failure::usage(format!(
+        None if is_database(path) => Problem::usage(format!(
             "{name} is a snapshot of etcd: `quorate backup restore` checks it with --dry-run, and \
              restores it, as does `quorate etcd import --file`"
         )),
@@ -172,8 +170,8 @@ fn explained(path: &Path, error: Error) -> Failure {
     }
 }
 
-fn uncopied(given: &Path, error: &io::Error) -> Failure {
-    Failure::failed(format!("{}: cannot be copied: {error}", given.display()))
+fn uncopied(given: &Path, error: &io::Error) -> Problem {
+    Problem::failed(format!("{}: cannot be copied: {error}", given.display()))
 }
 
 fn path_of(copy: &File) -> String {

@@ -10,9 +10,10 @@ mod part;
 use std::path::{Path, PathBuf};
 
 use ::backup::Location;
-use console::{Code, Failure, Moment};
+use input::Moment;
 use input::moments::time;
 use raft::offline::{has_group, is_data_dir};
+use remedy::{Code, Problem};
 
 use self::backup::Backup;
 use self::file::Input;
@@ -23,22 +24,20 @@ use crate::generation::Record;
 use crate::known::{Known, families, newest};
 use crate::listing::{Listing, is_blank};
 use crate::plan::{Kind, Wanted};
-use crate::storage::Evidence;
 
 /// A state, and what its source says beside it.
-pub(crate) struct Read {
-    pub(crate) backup: Backup,
+pub struct Read {
+    pub backup: Backup,
     pub(crate) kind: Kind,
     pub(crate) name: String,
     pub(crate) timeline: Option<String>,
-    pub(crate) wanted: Wanted,
+    pub wanted: Wanted,
     /// The end of the source, if an earlier moment was asked for.
     pub(crate) later: Option<Backup>,
     /// The backups around the source; first those of the place where it records generations.
     pub(crate) beside: Vec<Listing>,
     pub(crate) etcd_losses: Vec<String>,
     pub(crate) notes: Vec<String>,
-    pub(crate) evidence: Evidence,
 }
 
 /// Whether this is a directory in which no source can be recognised.
@@ -62,7 +61,7 @@ pub fn folder_of(path: &Path) -> PathBuf {
 ///
 /// # Errors
 /// When it has none, or files of unrelated groups that had data.
-pub async fn newest_file(dir: &Path) -> Result<PathBuf, Failure> {
+pub async fn newest_file(dir: &Path) -> Result<PathBuf, Problem> {
     let mut files = Listing::of(&Location::Directory(dir.to_owned())).await.known();
     files.retain(|it| it.timeline.is_none());
     let (blank, with_data): (Vec<_>, Vec<_>) =
@@ -74,11 +73,11 @@ pub async fn newest_file(dir: &Path) -> Result<PathBuf, Failure> {
         };
         let heads = Vec::from_iter(heads.iter().map(words)).join(", or ");
         let reason = format!("{} has files of unrelated groups: name {heads}", dir.display());
-        return Err(Failure::new(Code::Conflict, reason));
+        return Err(Problem::new(Code::Conflict, reason));
     }
     let file = heads.first().copied().or_else(|| newest(blank.into_iter().flatten()));
     file.map(|file| PathBuf::from(&file.source)).ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("{} has no backup file", dir.display()))
+        Problem::new(Code::NotFound, format!("{} has no backup file", dir.display()))
     })
 }
 
@@ -89,12 +88,12 @@ pub async fn newest_file(dir: &Path) -> Result<PathBuf, Failure> {
 pub async fn newest_state(
     source: PathBuf,
     timeline: Option<String>,
-) -> Result<(Backup, Vec<Listing>), Failure> {
+) -> Result<(Backup, Vec<Listing>), Problem> {
     let read = read(&Request { source, timeline, ..Request::default() }).await?;
     Ok((read.backup, read.beside))
 }
 
-pub(crate) async fn read(request: &Request) -> Result<Read, Failure> {
+pub(crate) async fn read(request: &Request) -> Result<Read, Problem> {
     let given = &*request.source;
     if let Some(part) = Part::of(given)?.filter(|_| !Part::is_snapshot_file(given)) {
         return continuous::read(part, request).await;
@@ -107,7 +106,7 @@ pub(crate) async fn read(request: &Request) -> Result<Read, Failure> {
         (Some(Moment::Revision(revision)), None) => Some(revision),
         (Some(Moment::Time(_) | Moment::Ago(_)), _) | (_, Some(_)) => {
             let needs = "--timeline, and --at with a time, need a continuous backup";
-            return Err(Failure::usage(format!("{needs}, and {} is none", given.display())));
+            return Err(Problem::usage(format!("{needs}, and {} is none", given.display())));
         }
     };
     let mut read = match member_directory(given) {
@@ -123,7 +122,7 @@ pub(crate) async fn read(request: &Request) -> Result<Read, Failure> {
                 Read::new(input.backup(at)?, Kind::File, given)
             }
             _ if at.is_some() => {
-                return Err(Failure::usage("--at cannot go back in etcd's files: leave it out"));
+                return Err(Problem::usage("--at cannot go back in etcd's files: leave it out"));
             }
             input => input.with_path(|path| etcd::read(path, given, request))?,
         },
@@ -148,12 +147,12 @@ impl Read {
             beside: Vec::new(),
             etcd_losses: Vec::new(),
             notes: Vec::new(),
-            evidence: Evidence::default(),
         }
     }
 
     /// The place where the next restore of this source will look for the generation.
-    pub(crate) fn record(&self) -> Record {
+    #[must_use]
+    pub fn record(&self) -> Record {
         self.beside.first().map_or(Record::Pipe, |listing| Record::at(&listing.location))
     }
 }
@@ -168,7 +167,7 @@ fn member_directory(given: &Path) -> Option<PathBuf> {
     }
 }
 
-async fn no_source(dir: &Path) -> Failure {
+async fn no_source(dir: &Path) -> Problem {
     let files = Listing::of(&Location::Directory(dir.to_owned())).await.known();
     let remedy = match newest(&files) {
         Some(file) => format!("name one backup file, such as the newest, {}", file.source),
@@ -178,5 +177,5 @@ async fn no_source(dir: &Path) -> Failure {
         None => "name one backup file".into(),
     };
     let what = "is no continuous backup, and not the data directory of a member or an etcd";
-    Failure::new(Code::Conflict, format!("{} {what}: {remedy}", dir.display()))
+    Problem::new(Code::Conflict, format!("{} {what}: {remedy}", dir.display()))
 }

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use backup::Location;
-use console::Failure;
+use remedy::Problem;
 
 use super::folder_of;
 
@@ -23,7 +23,7 @@ pub(crate) struct Part {
 
 impl Part {
     /// None: it is something else.
-    pub(crate) fn of(given: &Path) -> Result<Option<Self>, Failure> {
+    pub(crate) fn of(given: &Path) -> Result<Option<Self>, Problem> {
         match given.to_str().filter(|text| Location::is_url(text) && !given.exists()) {
             Some(url) => Self::of_url(url).map(Some),
             None => Ok(Self::of_path(given)),
@@ -53,13 +53,13 @@ impl Part {
         Some(Self { location, outer: None, timeline: timeline.map(String::from), snapshot: None })
     }
 
-    fn of_url(url: &str) -> Result<Self, Failure> {
+    fn of_url(url: &str) -> Result<Self, Problem> {
         let url = url.trim();
         let (path, query) = url.split_at(url.find('?').unwrap_or(url.len()));
         let parts = Vec::from_iter(path.trim_end_matches('/').split('/'));
         let parse = |text: &str| {
             let parsed = text.parse::<Location>();
-            parsed.map_err(|form| Failure::usage(format!("the backup must be {form}")))
+            parsed.map_err(|form| Problem::usage(format!("the backup must be {form}")))
         };
         // The first three are the scheme, nothing, and the bucket.
         let above = |outer: &[&str]| (outer.len() >= 3).then(|| outer.join("/") + query);

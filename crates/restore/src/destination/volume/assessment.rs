@@ -148,8 +148,7 @@ impl Assessment {
             accepts_loss: request.accepts_loss,
             ..Facts::default()
         };
-        let plan =
-            facts.plan().map_err(|it| Refusal::Rejected(it.reason().unwrap_or("").into()))?;
+        let plan = facts.plan().map_err(|it| Refusal::Rejected(it.reason))?;
         copied.left_out().for_each(|loss| self.verdict.lose(loss));
         let reserve =
             || Reserve::new(&copied.survey.logs, store.revision(), plan.generation, wall_ms());

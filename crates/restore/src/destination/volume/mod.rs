@@ -29,7 +29,7 @@ pub(crate) use self::etcd_files::member_in;
 use self::evidence::Evidence;
 pub use self::evidence::LAST_BACKUP;
 pub use self::nearby::Nearby;
-pub use self::restore::restore;
+pub use self::restore::{Founded, Target};
 use crate::source::etcd::draft;
 use crate::{Refusal, Request};
 

@@ -5,83 +5,86 @@ use std::path::Path;
 use std::{fs, io};
 
 use backup::Location;
-use console::{Code, Failure, Output, Progress};
 use coordinator::replay::Held;
 use raft::Member;
 use raft::offline::has_group;
-use remedy::command;
-use serde::Serialize;
+use remedy::{Code, Problem, command};
 use state::State;
 
 use super::{Setup, Volume, evidence, own_dir};
-use crate::generation::Record;
-use crate::outlook::Outlook;
-use crate::request::Places;
-use crate::{Backup, Refusal};
+use crate::source::Read;
+use crate::{Backup, Places, Planned, Record, Refusal};
 
-#[derive(Serialize)]
-struct Restored {
-    #[serde(flatten)]
-    outlook: Outlook,
-    cluster_id: String,
-    /// Where the data is that the volume had before.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    old_files: Option<String>,
+/// The volume that a source is to be restored into. Unless that is a dry run, it is locked.
+pub struct Target<'a> {
+    setup: &'a Setup,
+    backup_dir: &'a Path,
+    had_backup_dir: bool,
+    volume: Option<Volume>,
+    places: Places,
 }
 
-/// `replaces`: data that is on the volume is moved aside.
-///
-/// # Errors
-/// When the volume has data or is in use, the group still runs elsewhere, the plan needs consent,
-/// or the volume cannot be written; it then has what it had before.
-pub async fn restore(
-    setup: &Setup,
-    backup_dir: &Path,
-    replaces: bool,
-    output: &Output,
-) -> Result<(), Failure> {
-    let (request, had_backup_dir) = (&setup.request, backup_dir.exists());
-    let volume =
-        if request.is_dry_run { None } else { Some(Volume::lock(setup, backup_dir).await?) };
-    volume.as_ref().map_or(Ok(()), |volume| volume.check_restore(replaces))?;
-    // Before the source, beside which it might not fit. A damaged one has no users to mind.
-    let own = own_dir(&setup.root).ok().filter(|_| replaces);
-    let replaced = own.as_deref().and_then(evidence::known);
-    let held = Held::of(&State::new(0));
-    let replaced_users = own
-        .filter(|_| !request.keeps_own_users)
-        .and_then(|own| Backup::read(&own, None).ok().map(Backup::without_keys));
-    held.finish().map_err(|why| Failure::new(Code::Conflict, why))?;
-    let mut read = request.read(output).await?;
-    volume.as_ref().map_or(Ok(()), |volume| volume.check_abandoned(&read.backup.members))?;
-    request.etcd.check_memory(read.backup.state().needed_memory())?;
-    let dir = Location::Directory(backup_dir.to_owned());
-    let record = Record::at(&dir);
-    let locations = [dir].into_iter().chain(setup.backup_to.clone()).collect();
-    let places = Places { locations, replaced, replaced_users, ..Places::default() };
-    let outlook = request.plan(&mut read, &places, &record, output).await?;
-    outlook.announce(request.is_dry_run, output)?;
-    let (backup, generation) = (read.beginning()?, outlook.plan.generation);
-    let Some(volume) = volume else { return Ok(()) };
-    drop(read);
-    record.note(generation, output).await;
-    let (progress, had_data) = (Progress::spinner(output, "restoring"), has_group(&volume.own));
-    let seed = backup.into_seed(generation).map_err(Refusal::io(&volume.own))?;
-    let cluster_id = volume.found(seed, &volume.etcd.witness())?;
-    let made = [&*volume.own].into_iter().chain((!had_backup_dir).then_some(backup_dir));
-    for dir in made {
-        hand_over(dir, &setup.root).map_err(Refusal::io(dir))?;
+/// What a volume has after a restore.
+#[derive(Debug, serde::Serialize)]
+pub struct Founded {
+    pub cluster_id: String,
+    /// Where the data is that the volume had before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub old_files: Option<String>,
+}
+
+impl<'a> Target<'a> {
+    /// `replaces`: data that is on the volume will be moved aside.
+    ///
+    /// # Errors
+    /// When the volume has data or is in use, or the group still runs elsewhere.
+    pub async fn open(
+        setup: &'a Setup,
+        backup_dir: &'a Path,
+        replaces: bool,
+    ) -> Result<Self, Problem> {
+        let (request, had_backup_dir) = (&setup.request, backup_dir.exists());
+        let volume =
+            if request.is_dry_run { None } else { Some(Volume::lock(setup, backup_dir).await?) };
+        volume.as_ref().map_or(Ok(()), |volume| volume.check_restore(replaces))?;
+        // Before the source, beside which it might not fit. A damaged one has no users to mind.
+        let own = own_dir(&setup.root).ok().filter(|_| replaces);
+        let replaced = own.as_deref().and_then(evidence::known);
+        let held = Held::of(&State::new(0));
+        let replaced_users = own
+            .filter(|_| !request.keeps_own_users)
+            .and_then(|own| Backup::read(&own, None).ok().map(Backup::without_keys));
+        held.finish().map_err(|why| Problem::new(Code::Conflict, why))?;
+        let dir = Location::Directory(backup_dir.to_owned());
+        let locations = [dir].into_iter().chain(setup.backup_to.clone()).collect();
+        let places = Places { locations, replaced, replaced_users, ..Places::default() };
+        Ok(Self { setup, backup_dir, had_backup_dir, volume, places })
     }
-    drop(progress);
-    let old_files = had_data.then(|| volume.aside(&cluster_id).display().to_string());
-    output.show(&Restored { outlook, cluster_id, old_files }, |it| {
-        let kept = it.old_files.iter().map(|dir| format!("; the volume's old data is in {dir}"));
-        let (cluster_id, kept) = (&it.cluster_id, String::from_iter(kept));
-        format!(
-            "restored as group {cluster_id}{kept}\nStart `quorate standalone` as usual, and \
-             then Milvus."
-        )
-    })
+
+    /// # Errors
+    /// When members of the source still run, it does not fit, or it cannot be planned.
+    pub async fn plan(&self, read: Read) -> Result<Planned, Problem> {
+        let request = &self.setup.request;
+        self.volume.as_ref().map_or(Ok(()), |it| it.check_abandoned(&read.backup.members))?;
+        request.etcd.check_memory(read.backup.state().needed_memory())?;
+        let record = Record::at(&Location::Directory(self.backup_dir.to_owned()));
+        request.plan(read, &self.places, record).await
+    }
+
+    /// # Errors
+    /// In a dry run, and when the volume cannot be written; it then has what it had before.
+    pub fn found(self, backup: Backup, generation: u16) -> Result<Founded, Problem> {
+        let volume = self.volume.ok_or_else(|| Problem::usage("a dry run changes nothing"))?;
+        let had_data = has_group(&volume.own);
+        let seed = backup.into_seed(generation).map_err(Refusal::io(&volume.own))?;
+        let cluster_id = volume.found(seed, &volume.etcd.witness())?;
+        let backup_dir = (!self.had_backup_dir).then_some(self.backup_dir);
+        for dir in [&*volume.own].into_iter().chain(backup_dir) {
+            hand_over(dir, &self.setup.root).map_err(Refusal::io(dir))?;
+        }
+        let old_files = had_data.then(|| volume.aside(&cluster_id).display().to_string());
+        Ok(Founded { cluster_id, old_files })
+    }
 }
 
 impl Volume {

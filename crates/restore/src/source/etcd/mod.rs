@@ -8,8 +8,8 @@ mod variables;
 
 use std::path::{Path, PathBuf};
 
-use console::{Code, Failure};
 use etcd_file::{Directory, Error, Lock, Report, Store};
+use remedy::{Code, Problem};
 use serde::Serialize;
 use state::keys::memory::Memory;
 
@@ -89,7 +89,7 @@ impl Stored {
     ///
     /// # Errors
     /// When it is no file or directory of etcd, is in use, or cannot be read.
-    pub fn open(path: &Path, options: &Options, may_salvage: bool) -> Result<Self, Failure> {
+    pub fn open(path: &Path, options: &Options, may_salvage: bool) -> Result<Self, Problem> {
         let mut stored = if path.is_dir() {
             let member = member(path).ok_or_else(|| no_directory(path))?;
             let Directory { store, report, lock, .. } =
@@ -149,20 +149,22 @@ impl Verdict {
 
 /// With the exit code for its kind.
 #[must_use]
-pub fn unreadable(error: Error) -> Failure {
+pub fn unreadable(error: Error) -> Problem {
     let code = if error.is_damage() { Code::Integrity } else { Code::Usage };
-    Failure::new(code, with_short_flag(&error.to_string()))
+    Problem::new(code, with_short_flag(&error.to_string()))
 }
 
 /// As a state of generation 0, which gets its guards with the next one, as any other backup does.
-pub(super) fn read(path: &Path, given: &Path, request: &Request) -> Result<Read, Failure> {
+pub(super) fn read(path: &Path, given: &Path, request: &Request) -> Result<Read, Problem> {
     let stored = Stored::open(path, &request.etcd, request.accepts_loss);
     let Stored { store, verdict, kind, warning, .. } =
         &stored.map_err(|failure| match failure {
-            Failure::Because(Code::Integrity, why) if path.is_file() && !request.accepts_loss => {
+            Problem { code: Code::Integrity, reason: why }
+                if path.is_file() && !request.accepts_loss =>
+            {
                 let remedy =
                     "--accept-loss restores what can be read; add --dry-run to see that first";
-                Failure::new(Code::Integrity, format!("{why}. {remedy}"))
+                Problem::new(Code::Integrity, format!("{why}. {remedy}"))
             }
             other => other,
         })?;
@@ -188,8 +190,8 @@ pub(super) fn member(path: &Path) -> Option<PathBuf> {
     }
 }
 
-fn no_directory(path: &Path) -> Failure {
-    Failure::usage(format!(
+fn no_directory(path: &Path) -> Problem {
+    Problem::usage(format!(
         "{} is not a data directory of etcd: give the one that has the folder `member`",
         path.display()
     ))

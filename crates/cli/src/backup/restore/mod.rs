@@ -1,20 +1,27 @@
 //! The flags of `backup restore`, and those that it shares with the other commands that restore.
-//! What they mean is in the crate `restore`.
+//! The crate `restore` reads and plans; the modules here ask the members, and print.
+
+mod members;
+mod outlook;
+pub(crate) mod survivor;
+mod volume;
 
 use std::path::PathBuf;
 
 use clap::Args;
 use client::proto::MemberAddress;
-use console::{Failure, Global, Moment, Output, parse};
-use restore::destination::members::{self, Members};
-use restore::destination::volume;
+use console::{Failure, Global, Moment, Output, Progress, parse};
 use restore::source::etcd::{self, Variables};
-use restore::{GENERATION_MAX, Request};
+use restore::{GENERATION_MAX, Record, Request};
 
+use self::members::Members;
 use crate::key_flags::{self, KeyFlags};
 use crate::member::awaited::Awaited;
 use crate::member::member_address;
 use crate::milvus::{STORAGE_VARIABLE, location};
+
+const READING: &str = "reading the backup";
+const SEARCHING: &str = "looking for newer backups";
 
 /// Arguments of `backup restore`.
 #[derive(Debug, Args)]
@@ -207,4 +214,15 @@ impl FoundingFlags {
 fn quota(text: &str) -> Result<u64, String> {
     let bytes = Some(parse::bytes(text)?).filter(|bytes| (1 << 20..=1 << 40).contains(bytes));
     bytes.ok_or_else(|| "must be from 1MiB to 1TiB".to_owned())
+}
+
+async fn shown_as<T>(what: &str, output: &Output, work: impl Future<Output = T>) -> T {
+    let _progress = Progress::spinner(output, what);
+    work.await
+}
+
+async fn note_generation(record: &Record, generation: u16, output: &Output) {
+    if let Err(warning) = record.note(generation).await {
+        output.note(&format!("warning: {warning}"));
+    }
 }

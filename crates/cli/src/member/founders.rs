@@ -9,25 +9,30 @@ use client::proto::{
 use console::{Code, Failure, Global, Output};
 use futures::future::join_all;
 use remedy::{Command, command};
-use state::keys::memory::Memory;
+use restore::Memory;
+use restore::destination::words;
 
 /// The addresses may include machines that are gone.
 const ANSWER_WAIT: Duration = Duration::from_secs(1);
 
 /// What the members say before anything is changed.
 #[derive(Debug, Default)]
-pub struct Answers {
+pub(crate) struct Answers {
     /// Those that have a group already.
     pub(crate) in_a_group: Vec<Operator>,
     /// What each of the others sees at its `backup.to`.
-    pub reported: Vec<FindBackupsResponse>,
+    pub(crate) reported: Vec<FindBackupsResponse>,
     /// The least memory among them, and whose it is.
     pub(crate) smallest: Option<(Memory, u64)>,
 }
 
 impl Answers {
     /// Whoever does not answer is left out: the bootstrap or restore itself will name it.
-    pub async fn of(operator: &Operator, members: &[MemberAddress], global: &Global) -> Self {
+    pub(crate) async fn of(
+        operator: &Operator,
+        members: &[MemberAddress],
+        global: &Global,
+    ) -> Self {
         let ask = async |address: &str| {
             let one = operator.pinned(address).ok()?;
             let told = one.with_deadline(ANSWER_WAIT).identify().await.ok()?;
@@ -51,8 +56,7 @@ impl Answers {
 }
 
 /// Whom to ask: the listed members, then `--coordinators`, which may reach them by a tunnel.
-#[must_use]
-pub fn addresses(members: &[MemberAddress], global: &Global) -> Vec<String> {
+pub(crate) fn addresses(members: &[MemberAddress], global: &Global) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for address in members.iter().map(|one| &one.client_address).chain(&global.coordinators) {
         if !all.contains(address) {
@@ -66,7 +70,7 @@ pub fn addresses(members: &[MemberAddress], global: &Global) -> Vec<String> {
 ///
 /// # Errors
 /// When there is a group with other members, or one of these has no data of it.
-pub async fn existing(
+pub(crate) async fn existing(
     operator: &Operator,
     members: &[MemberAddress],
 ) -> Result<Option<String>, Failure> {
@@ -102,23 +106,11 @@ pub async fn existing(
 }
 
 /// Says what the loss of one member costs a group with so few voters.
-pub fn warn_if_fragile(voters: usize, output: &Output) {
+pub(crate) fn warn_if_fragile(voters: usize, output: &Output) {
     let cost = match voters {
         1 => "with one member, its loss stops the group, and that of its disk loses everything",
         2 => "with two members, the loss of either stops all writes",
         _ => return,
     };
     output.note(&format!("warning: {cost}; `quorate member add` brings it to three"));
-}
-
-pub(crate) fn address(member: &raft::Member) -> MemberAddress {
-    let raft::Member { member, peer_address, client_address } = member.clone();
-    MemberAddress { member, peer_address, client_address }
-}
-
-/// As commands take it.
-pub(crate) fn words(
-    MemberAddress { member, peer_address, client_address }: &MemberAddress,
-) -> Command {
-    command!("{}={},{}", member, peer_address, client_address)
 }

@@ -33,7 +33,7 @@ pub(crate) fn parse(text: &str) -> Result<Timestamp, Unread> {
     }
     if let Some(seconds) = text.strip_prefix('@') {
         let is_number = seconds.bytes().all(|it| it.is_ascii_digit() || it == b'.');
-        let since = input::duration(&format!("{seconds}s")).filter(|_| is_number);
+        let since = crate::duration(&format!("{seconds}s")).filter(|_| is_number);
         let ms = since.and_then(|since| since.as_millis().try_into().ok());
         return ms.and_then(|ms| Timestamp::from_millisecond(ms).ok()).ok_or(Unread::NoTime);
     }

@@ -10,16 +10,14 @@ use console::{Code, Failure, Global, Output, Progress, connect_to};
 use futures::Stream;
 use futures::future::join_all;
 use remedy::Command;
+use restore::plan::Wanted;
+use restore::source::Read;
+use restore::{Backup, DigestMismatch, Outlook, Places, Request, destination};
 use serde::Serialize;
-use state::snapshot::DigestMismatch;
 use tokio::sync::mpsc;
 
-use super::founders::{self, Answers};
-use crate::outlook::Outlook;
-use crate::plan::{Facts, Wanted};
-use crate::request::Places;
-use crate::source::Read;
-use crate::{Backup, Request};
+use super::{READING, SEARCHING, note_generation, outlook, shown_as};
+use crate::member::founders::{self, Answers};
 
 const ORIGIN_WAIT: Duration = Duration::from_secs(3);
 /// Of about 1 MiB each: enough to encode the next ones while one is sent.
@@ -31,7 +29,7 @@ const NO_TARGET: &str = "nothing was changed: to restore this, add the members a
 
 /// Which members found the group.
 #[derive(Debug)]
-pub enum Members {
+pub(super) enum Members {
     /// None at all: the plan is only shown.
     Listed(Vec<MemberAddress>),
     /// Those that the source names, at their addresses of that time.
@@ -63,13 +61,13 @@ enum Stopped {
 
 /// # Errors
 /// When the source cannot be read, the plan needs consent, or the members refuse.
-pub async fn restore(
+pub(super) async fn restore(
     request: &Request,
     members: Members,
     global: &Global,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut read = request.read(output).await?;
+    let read = shown_as(READING, output, request.read()).await?;
     let is_of_source = matches!(members, Members::OfSource);
     let (members, record) = (members.resolve(&read, output)?, read.record());
     let is_last = request.is_dry_run || members.is_empty();
@@ -85,7 +83,8 @@ pub async fn restore(
     };
     if !is_last && let Some(shown) = done_before(request, &read, &members, &answers).await {
         output.note(DONE_BEFORE);
-        return output.show(&shown, |it| format!("{}\n\n{}", it.outlook.contents(), it.result()));
+        return output
+            .show(&shown, |it| format!("{}\n\n{}", outlook::contents(&it.outlook), it.result()));
     }
     if let Some((memory, member)) = answers.smallest {
         memory.covers(read.backup.state().needed_memory()).map_err(|shortage| {
@@ -93,9 +92,9 @@ pub async fn restore(
             Failure::new(Code::Conflict, reason)
         })?;
     }
-    let places = Places { reported: answers.reported, ..Places::default() };
-    let outlook = request.plan(&mut read, &places, &record, output).await?;
-    outlook.announce(is_last, output)?;
+    let places = Places::reported(answers.reported);
+    let planned = shown_as(SEARCHING, output, request.plan(read, &places, record)).await?;
+    outlook::announce(&planned.outlook, is_last, output)?;
     if is_last {
         return if request.is_dry_run {
             Ok(())
@@ -103,18 +102,17 @@ pub async fn restore(
             Err(Failure::new(Code::Conflict, NO_TARGET))
         };
     }
-    let backup = read.beginning()?;
-    drop(read);
+    let (backup, outlook, record) = planned.into_beginning()?;
     let (generation, voters, before) =
         (outlook.plan.generation, members.len(), record.read().await);
     // Noted first: the group may come to be although this command never hears of it.
-    record.note(generation, output).await;
+    note_generation(&record, generation, output).await;
     let progress = Progress::spinner(output, "forming the group");
     let damage = Arc::new(OnceLock::new());
     let answer = operator.restore_from(members, generation, || sections(&backup, &damage)).await;
     if let Some(before) = before.ok().filter(|_| answer.as_ref().is_err_and(had_no_effect)) {
         // A generation that is left out does no harm.
-        let _skipped = record.write(before).await;
+        let _skipped = record.note(before).await;
     }
     if let Some(damage) = damage.get() {
         return Err(Failure::new(Code::Integrity, damage.to_string()));
@@ -128,8 +126,8 @@ pub async fn restore(
 impl Members {
     fn resolve(self, read: &Read, output: &Output) -> Result<Vec<MemberAddress>, Failure> {
         let Self::Listed(listed) = self else {
-            let members = Vec::from_iter(read.backup.members.iter().map(founders::address));
-            let words = Command::from_iter(members.iter().map(founders::words)).line();
+            let members = Vec::from_iter(read.backup.members.iter().map(destination::address));
+            let words = Command::from_iter(members.iter().map(destination::words)).line();
             if words.is_empty() {
                 let reason = "this source names no members of Quorate: list them as N=PEER,CLIENT";
                 return Err(Failure::usage(reason));
@@ -202,18 +200,17 @@ async fn done_before(
     let asked = join_all(answers.in_a_group.iter().map(ask)).await;
     let (member, origin) = asked.into_iter().flatten().next()?;
     let (source, generation) =
-        (read.backup.position().group, u16::try_from(origin.generation).ok()?);
+        (read.backup.contents().cluster_id, u16::try_from(origin.generation).ok()?);
     let group = NewGroup::of(origin.group?, false);
-    let began_with_it = origin.backup_cluster_id == source
-        && *origin.backup_witness == read.beginning().ok()?.witness();
+    let began_with_it =
+        origin.backup_cluster_id == source && read.begins_with(&origin.backup_witness);
     // A finished restore moves the end of the default timeline.
     let is_same = (began_with_it || (read.wanted == Wanted::Latest && group.cluster_id == source))
         && request.generation.is_none_or(|given| given == generation)
         && founders::existing(&member, members).await.ok()?.is_some()
         // It is not finished before a majority has the state.
         && member.list_members(ListMembersRequest::default()).await.is_ok();
-    let plan = Facts { generation: None, successor: None, ..request.facts(read) }.plan().ok()?;
-    let outlook = Outlook::of(read, crate::plan::Plan { generation, ..plan });
+    let outlook = request.repeated(read, generation).ok()?;
     is_same.then_some(Restored { outlook, group })
 }
 

@@ -3,9 +3,11 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::parse::{duration, revision};
-use crate::time::{self, Unread};
+use crate::printed_time::{self, Unread};
+use crate::{DURATION_MAX, duration};
 
+/// The bits of a revision below its generation.
+pub const REVISION_COUNT_BITS: u32 = 48;
 const ALLOWED: &str = "must be a revision, a time with its zone such as 2026-03-01T14:30:00Z, or \
                        how long ago, such as 10m or \"10 minutes ago\"";
 const NO_ZONE: &str = "must be a time with its zone: add UTC or an offset such as +08:00, since a \
@@ -24,44 +26,34 @@ impl FromStr for Moment {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let text = input::trim(text);
+        let text = crate::trim(text);
         if text.eq_ignore_ascii_case("now") {
             return Ok(Self::Ago(Duration::ZERO));
         }
-        if let Ok(revision) = revision(text) {
+        if let Some(revision) = revision(text) {
             return Ok(Self::Revision(revision));
         }
         // So a member's log writes times, and nobody means an age of decades.
-        if let Some(ms) = input::moments::parse(text) {
+        if let Some(ms) = crate::moments::parse(text) {
             return Ok(Self::Time(ms));
         }
-        match time::parse(text) {
+        match printed_time::parse(text) {
             Ok(time) => return Ok(Self::Time(u64::try_from(time.as_millisecond()).unwrap_or(0))),
             Err(Unread::NoZone) => return Err(NO_ZONE),
             Err(Unread::NoTime) => {}
         }
         let age = text.strip_prefix("now-").or_else(|| text.strip_suffix("ago"));
-        duration(age.unwrap_or(text)).map(Self::Ago).or(Err(ALLOWED))
+        let age = duration(age.unwrap_or(text)).filter(|age| *age <= DURATION_MAX);
+        age.map(Self::Ago).ok_or(ALLOWED)
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::{Duration, Moment};
-
-    #[test]
-    fn a_moment_is_a_revision_a_time_or_an_age() {
-        assert_eq!("12".parse(), Ok(Moment::Revision(12)));
-        assert_eq!("g1.12".parse(), Ok(Moment::Revision((1 << 48) + 12)));
-        for text in ["10m", "10 minutes ago", "9 min 60s ago"] {
-            assert_eq!(text.parse(), Ok(Moment::Ago(Duration::from_secs(600))), "{text}");
-        }
-        for text in ["2023-11-14T22:13:20.000Z", "2023-11-14 23:13:20+01:00"] {
-            assert_eq!(text.parse(), Ok(Moment::Time(1_700_000_000_000)), "{text}");
-        }
-        for wrong in ["", "ago", "10 ago", "-5m", "2023-11-14 22:13", "soon", "g1.281474976710656"]
-        {
-            assert!(wrong.parse::<Moment>().is_err(), "{wrong}");
-        }
-    }
+/// A revision, also as events write it after a restore: `g1.37`.
+pub fn revision(text: &str) -> Option<u64> {
+    text.parse().ok().or_else(|| {
+        let (generation, count) = text.strip_prefix(['g', 'G'])?.split_once('.')?;
+        let (generation, count) = (generation.parse::<u16>().ok()?, count.parse::<u64>().ok()?);
+        let bits = REVISION_COUNT_BITS;
+        (count >> bits == 0).then_some((u64::from(generation) << bits) | count)
+    })
 }
