@@ -1,11 +1,19 @@
-"""Installs Kubernetes, Docker and Milvus into one folder: `install.py FOLDER`."""
+"""Installs Kubernetes, Docker and Milvus into one folder: `install.py FOLDER [FILE...]`."""
 
 import lzma
 import sys
 from pathlib import Path
 
 from harness.go import go_build, sources
-from harness.installers import conda_forge, debian, debian_source, install, make_alone, pip
+from harness.installers import (
+    conda_forge,
+    debian,
+    debian_source,
+    install,
+    is_named,
+    make_alone,
+    pip,
+)
 from harness.paths import ROOT
 from harness.programs import etcd, kubernetes, minio
 
@@ -77,4 +85,5 @@ if __name__ == "__main__":
     install(Path(__file__), *cluster, docker, compose, iptables, minio, milvus)
     made_from = sources(WRITER_MODULE) + WRITER.read_text()
     make_alone(Path(sys.argv[1]).absolute() / "writer", writer, made_from)
-    make_alone(Path(sys.argv[1]).absolute() / "argo", argo, sources(ARGO))
+    if is_named("test_rendered") or not is_named("test_"):
+        make_alone(Path(sys.argv[1]).absolute() / "argo", argo, sources(ARGO))

@@ -1,4 +1,4 @@
-"""Renders our Helm chart, and plays its installation."""
+"""Renders our Helm chart."""
 
 import json
 import shutil
@@ -7,11 +7,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cluster import NAMESPACE, Cluster
 from harness.paths import TOOLS
-from hosts import Site
 from programs import run
-from samples import SAMPLES, Tree, by_kind
+from samples import NAMESPACE, SAMPLES, Tree, by_kind
 
 HELM, CHART = TOOLS / "helm/usr/bin/helm", SAMPLES / "chart"
 NEEDS_HELM = pytest.mark.skipif(not HELM.exists(), reason="no `micromamba` to install Helm with")
@@ -49,13 +47,6 @@ def in_cluster(folder: Path, **found: Tree) -> Path:
     resource = '{kind: Notes, metadata: {name: notes}, text: {{ include "notes" . | toJson }} }'
     (chart / "templates/notes.yaml").write_text(notes + resource)
     return chart
-
-
-def installed(site: Site, chart: dict[str, Tree]) -> Cluster:
-    cluster = Cluster(site, chart)
-    cluster.complete(chart["Job"])
-    cluster.until_ready()
-    return cluster
 
 
 def milvus_settings(name: str) -> Tree:

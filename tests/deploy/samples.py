@@ -48,3 +48,8 @@ def documented(begin: str) -> list[str]:
     lines = "".join(page.read_text() for page in pages).replace("\\\n", "").splitlines()
     (line,) = (line for line in map(str.lstrip, lines) if line.startswith(f"$ {begin} "))
     return shlex.split(line.removeprefix(f"$ {begin} "))
+
+
+NAMESPACE = "vectors"
+# Of the members' certificate.
+HOSTS = ",".join(documented("quorate cert member")[3::2]).replace("NAMESPACE", NAMESPACE)

@@ -3,7 +3,6 @@
 import json
 import re
 from pathlib import Path
-from signal import SIGTERM
 
 import pytest
 
@@ -16,12 +15,8 @@ from chart import (
     PLAIN,
     automated,
     in_cluster,
-    installed,
-    milvus_settings,
     rendered,
 )
-from etcd_client import ROOT_LOGIN, EtcdClient
-from harness.backups import until_backed_up
 from harness.checks import Failed
 from harness.groups import Quorate
 from harness.kubernetes import ApiServer
@@ -33,7 +28,6 @@ from samples import SAMPLES, Tree, documented, resources
 KEYS = [{"secretRef": {"name": "quorate-bucket", "optional": True}}]
 BUCKET = "s3://backups/quorate?endpoint=http://127.0.0.1:9000&region=here"
 CONTINUOUS = f"--set=continuousBackup.to={BUCKET}"
-LOGIN = "--set=login.adminSecret=quorate-admin,login.backupSecret=quorate-backup"
 EVERY_OPTION = (
     "--set=imagePullSecrets[0].name=registry,tls.secret=other,storage.className=fast,spreadBy=,"
     "nodeSelector.disk=ssd,tolerations[0].operator=Exists,extraArgs={--insecure},"
@@ -217,74 +211,3 @@ def test_the_documented_commands_start_a_new_restore_job_each_time(site: Site) -
         job = server.ask("GET", "/apis/batch/v1/namespaces/default/jobs/quorate-restore")
         jobs.add(job["metadata"]["uid"])
     assert len(jobs) == 4
-
-
-@pytest.mark.slow
-def test_without_tls_a_group_is_updated_backed_up_and_restored(site: Site) -> None:
-    chart = rendered(PLAIN)
-    cluster = installed(site, chart)
-    milvus = EtcdClient(site, milvus_settings("helm-values")["externalEtcd"]["endpoints"])
-    milvus.begins_only_after(lambda: cluster.ask("milvus", "new"))
-    for ordinal in cluster.ordinals:
-        assert cluster.delete(ordinal, SIGTERM) == 0
-        cluster.until_ready()
-    cluster.complete(chart["CronJob"]["spec"]["jobTemplate"])
-    (file,) = (it.name for it in site.volume("quorate-backups").iterdir() if it.is_file())
-    for ordinal in cluster.ordinals:
-        cluster.wipe(ordinal)
-    cluster.complete(cluster.confirmed(repair(PLAIN, f"--set=repair.restore={file}")))
-    cluster.until_ready()
-    assert milvus.has_begun()
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("has_tls", [False, True])
-def test_probes_and_jobs_work_after_auth_enable(site: Site, has_tls: bool) -> None:
-    flags = ["--set=scopedNames=true", *([] if has_tls else [PLAIN])]
-    cluster = installed(site, rendered(*flags))
-    for name, role in (("admin", "administer"), ("backup", "operate")):
-        (site.certs / f"{name}.token").write_text(cluster.ask("user", "add", name, "--role", role))
-    endpoints = milvus_settings("helm-values")["externalEtcd"]["endpoints"]
-    tls = [f"--cacert={site.certs}/ca.pem"] if has_tls else []
-    token = (site.certs / "admin.token").read_text().strip()
-    admin = EtcdClient(site, endpoints, [*tls, f"--user=admin:{token}"])
-    admin.begins_only_after(lambda: cluster.ask("milvus", "new"))
-    admin.enable_auth()
-
-    flags += [] if has_tls else [LOGIN]
-    chart = rendered(*flags)
-    cluster.spec = chart["StatefulSet"]["spec"]
-    assert cluster.delete(1, SIGTERM) == 0
-    cluster.until_ready()
-    assert "root" in cluster.ask("user", "list")
-    assert "exists already" in cluster.complete(chart["Job"])
-    cluster.complete(chart["CronJob"]["spec"]["jobTemplate"])
-    (file,) = (it.name for it in site.volume("quorate-backups").iterdir() if it.is_file())
-    for ordinal in cluster.ordinals:
-        cluster.wipe(ordinal)
-    restore = cluster.confirmed(repair(*flags, f"--set=repair.restore={file}"))
-    cluster.complete(restore)
-    cluster.until_ready()
-    assert "already restored" in cluster.complete(restore)
-    assert EtcdClient(site, endpoints, [*tls, ROOT_LOGIN]).has_begun()
-    assert "user name is empty" in EtcdClient(site, endpoints, tls).call("get", "key").stderr
-
-
-@pytest.mark.slow
-def test_a_group_is_restored_from_its_continuous_backup(site: Site) -> None:
-    """A folder that every pod has stands in for the bucket."""
-    site.files["/bucket"] = site.volume("bucket")
-    both = [
-        rendered(PLAIN, CONTINUOUS),
-        repair(PLAIN, CONTINUOUS, "--set=repair.restore=continuous"),
-    ]
-    chart, job = json.loads(json.dumps(both).replace(BUCKET, "/bucket"))
-    cluster = installed(site, chart)
-    milvus = EtcdClient(site, milvus_settings("helm-values")["externalEtcd"]["endpoints"])
-    milvus.begins_only_after(lambda: cluster.ask("milvus", "new"))
-    until_backed_up(lambda: cluster.ask("status", "-o", "json"))
-    for ordinal in cluster.ordinals:
-        cluster.wipe(ordinal)
-    cluster.complete(cluster.confirmed(job))
-    cluster.until_ready()
-    assert milvus.has_begun()

@@ -9,10 +9,9 @@ import pytest
 import yaml
 
 from chart import CHART, CONVENTIONS, KINDS, NEEDS_HELM, PLAIN, automated, in_cluster, rendered
-from cluster import NAMESPACE
 from harness.checks import Failed
 from programs import run
-from samples import SAMPLES, Tree
+from samples import NAMESPACE, SAMPLES, Tree
 
 FORMED = {"metadata": {"annotations": {"quorate/group": "formed", "quorate/restored": "g1-0a"}}}
 BOUND = {"status": {"phase": "Bound"}}

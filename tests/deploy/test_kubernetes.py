@@ -1,20 +1,15 @@
-"""The manifests and the container file: checked as text, and played with real processes."""
+"""The manifests and the container file, as text. tests/containers runs them."""
 
 import re
 import tomllib
-from pathlib import Path
-from signal import SIGKILL, SIGTERM
 
 import kubernetes_validate
 import pytest
 
-from cluster import HOSTS, NAMESPACE, Cluster
-from harness.checks import Failed
 from harness.paths import ROOT
-from harness.tls import shows
 from hosts import PROGRAM, Site
 from programs import run
-from samples import SAMPLES, documented, instructions, resources
+from samples import HOSTS, NAMESPACE, SAMPLES, instructions, resources
 
 
 @pytest.mark.parametrize("version", ["1.31", "1.37"])
@@ -66,81 +61,6 @@ def test_the_container_file_fits_the_workspace_and_the_pods() -> None:
     assert user != 0 and group == pod["securityContext"]["fsGroup"]
 
 
-def test_a_group_is_founded_and_comes_back_after_an_outage_of_all(site: Site) -> None:
-    cluster = Cluster(site)
-    cluster.until_started()
-    assert [pod.ready for pod in cluster.pods.values()] == [False] * 3
-    cluster.found()
-    cluster.ask("rg", "create", "before_outage")
-    for ordinal in cluster.ordinals:
-        cluster.delete(ordinal, SIGKILL)
-
-    cluster.pending = {2, 3}
-    cluster.until_started()
-    assert not cluster.pods[1].ready
-    for ordinal in (2, 3):
-        cluster.pending.remove(ordinal)
-        cluster.until_ready()
-    cluster.complete(resources("bootstrap")["Job"])
-    assert "before_outage" in cluster.ask("rg", "list")
-    cluster.ask("rg", "create", "after_outage")
-
-
-def test_a_rolling_update_to_new_addresses_keeps_a_quorum(site: Site) -> None:
-    cluster = Cluster(site)
-    cluster.found()
-    for ordinal in reversed(cluster.ordinals):
-        assert cluster.delete(ordinal, SIGTERM) == 0
-        cluster.ask("rg", "create", f"without_{ordinal}")
-        cluster.until_ready()
-    cluster.ask("member", "witness")
-
-
-def test_a_pod_that_lost_its_volume_rejoins_while_the_secret_is_renewed(site: Site) -> None:
-    cluster = Cluster(site)
-    cluster.found()
-    site.certify(HOSTS)
-    for pod in cluster.pods.values():
-        pod.project_secrets()
-    cluster.wipe(3)
-    cluster.until_ready()
-    cluster.until("three voters", lambda: cluster.ask("member", "list").count(" true ") == 3)
-    first, new = f"{cluster.pods[1].host.address}:7420", site.certs / "member.pem"
-    cluster.until("the new certificate", lambda: shows(first, new))
-    cluster.delete(2, SIGKILL)
-    cluster.ask("rg", "create", "needs_the_vote_of_3")
-
-
-def test_the_restore_job_brings_back_what_the_backup_job_saved(site: Site) -> None:
-    cluster, backup = Cluster(site), resources("backup")
-    cluster.found()
-    cluster.ask("rg", "create", "in_backup")
-    *flags, _, token = documented("kubectl exec quorate-1 -- quorate user add backup")
-    (site.certs / Path(token).name).write_text(cluster.ask("user", "add", "backup", *flags))
-    said = cluster.complete(backup["CronJob"]["spec"]["jobTemplate"])
-    volume = site.volume(backup["PersistentVolumeClaim"]["metadata"]["name"])
-    (file,) = (path.name for path in volume.iterdir() if path.is_file())
-    assert file in said
-    for ordinal in cluster.ordinals:
-        cluster.wipe(ordinal)
-
-    job = resources("restore")["Job"]
-    (container,) = job["spec"]["template"]["spec"]["containers"]
-    container["args"] = [word.replace("BACKUP_FILE", file) for word in container["args"]]
-    job = cluster.confirmed(job)
-    cluster.complete(job)
-    cluster.until_ready()
-    assert "in_backup" in cluster.ask("rg", "list")
-    cluster.complete(backup["CronJob"]["spec"]["jobTemplate"])  # its user is back too
-
-    for ordinal in cluster.ordinals:
-        cluster.wipe(ordinal)
-    cluster.until_started()
-    job["spec"]["backoffLimit"] = 0
-    with pytest.raises(Failed, match="is not the plan"):
-        cluster.complete(job)
-
-
 def test_the_certificate_fits_the_usual_names_of_pods_and_service(site: Site) -> None:
     site.certify(HOSTS)
     files = {"ca": "ca.pem", "cert": "member.pem", "key": "member.key"}
@@ -148,34 +68,3 @@ def test_the_certificate_fits_the_usual_names_of_pods_and_service(site: Site) ->
     for domain in ("", f".{NAMESPACE}", f".{NAMESPACE}.svc", f".{NAMESPACE}.svc.cluster.local"):
         names = f"--advertise-client=quorate{domain}:1 --advertise-peer=quorate-1.quorate{domain}:2"
         run(site.binary, "config", "show", "--member=1", "--data-dir=data", *flags, *names.split())
-
-
-def test_the_recover_job_makes_a_group_of_the_last_survivor(site: Site) -> None:
-    cluster = Cluster(site)
-    cluster.found()
-    cluster.ask("rg", "create", "before_loss")
-    assert "before_loss" in cluster.ask("rg", "list")
-    cluster.pending = {1, 2, 3}
-    cluster.wipe(2)
-    cluster.wipe(3)
-    cluster.delete(1, SIGTERM)
-
-    job = resources("recover")["Job"]
-    pod = job["spec"]["template"]["spec"]
-    claim = pod["volumes"][0]["persistentVolumeClaim"]
-    claim["claimName"] = claim["claimName"].replace("SURVIVOR", "1")
-    job = cluster.confirmed(job)
-    cluster.complete(job)
-    cluster.pending.clear()
-    cluster.until_started()
-    for n in (2, 3):
-        host = f"quorate-{n}.quorate.{NAMESPACE}.svc"
-        cluster.ask("member", "add", f"{n}={host}:7421,{host}:7420")
-    cluster.until_ready()
-    assert "before_loss" in cluster.ask("rg", "list")
-
-    cluster.pending = {1, 2, 3}
-    for ordinal in cluster.ordinals:
-        cluster.delete(ordinal, SIGTERM)
-    with pytest.raises(Failed, match="is not the plan"):
-        cluster.complete(job)

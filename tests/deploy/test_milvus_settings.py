@@ -6,10 +6,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from chart import HELM, NEEDS_HELM, PLAIN, installed, milvus_settings, rendered
+from chart import HELM, NEEDS_HELM, milvus_settings
 from etcd_client import EtcdClient
 from harness.milvus_pkg import PKG_TAGS
 from hosts import Site
+from members import Members
 from milvus_pod import CONFIGS, MilvusPod, put_setting, read_and_poll
 from programs import run
 from samples import SAMPLES, Tree, documented
@@ -75,10 +76,10 @@ def test_a_users_values_are_kept_in_either_order(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_milvus_starts_over_tls_and_3_0_only_without_its_default_login(site: Site) -> None:
-    cluster = installed(site, rendered())
+    members = Members(site).found()
     run(site.binary, "cert", "client", *documented("quorate cert client")[:-1], site.certs)
     adding = ["user", "add", "milvus"]
-    cluster.ask(*adding, *documented(f"kubectl exec quorate-1 -- quorate {' '.join(adding)}"))
+    members.ask(*adding, *documented(f"kubectl exec quorate-1 -- quorate {' '.join(adding)}"))
     values, spec = merged(site.folder), milvus_settings("operator")["spec"]
     secret = secret_files(site, values)
     assert secret == secret_files(site, spec["components"])
@@ -87,13 +88,13 @@ def test_milvus_starts_over_tls_and_3_0_only_without_its_default_login(site: Sit
     flags = [f"--{flag}={site.certs / name}" for flag, name in names.items()]
     endpoints = values["externalEtcd"]["endpoints"] + spec["dependencies"]["etcd"]["endpoints"]
     client = EtcdClient(site, endpoints, flags)
-    client.begins_only_after(lambda: cluster.ask("milvus", "new"))
+    client.begins_only_after(lambda: members.ask("milvus", "new"))
     assert [EtcdClient(site, [it], flags).has_begun() for it in set(endpoints)] == [True] * 6
 
     put_setting(client, ROOT, "false")
     both = by_chart(values), by_operator(spec)
     pods = [MilvusPod(site, version, files) for files in both for version in PKG_TAGS]
-    password = cluster.ask("user", "add", "own", "--role", "worker").strip()
+    password = members.ask("user", "add", "own", "--role", "worker").strip()
     login = {"enabled": True, "userName": "own", "password": password}
     own = {f"{CONFIGS}/user.yaml": json.dumps({"etcd": {"rootPath": ROOT, "auth": login}})}
     logged_in = [MilvusPod(site, version, both[0] | own) for version in PKG_TAGS]
@@ -108,7 +109,7 @@ def test_milvus_starts_over_tls_and_3_0_only_without_its_default_login(site: Sit
 
 @pytest.mark.slow
 def test_milvus_starts_without_tls(site: Site) -> None:
-    installed(site, rendered(PLAIN)).ask("milvus", "new")
+    Members(site, has_tls=False).found().ask("milvus", "new")
     values, spec = merged(site.folder), milvus_settings("operator")["spec"]
     client = EtcdClient(site, values["externalEtcd"]["endpoints"])
     put_setting(client, ROOT, "false")

@@ -5,15 +5,14 @@ import re
 import shutil
 from functools import partial
 from pathlib import Path
-from signal import SIGKILL
 from urllib.parse import urlencode
 
 import yaml
 
-from cluster import HOSTS, Cluster
 from harness.paths import ROOT
 from harness.waiting import wait_for
 from hosts import Site, get
+from members import Members, name_of
 from programs import ENVIRONMENT, run
 from samples import SAMPLES
 
@@ -31,12 +30,12 @@ def until_found(query: str) -> None:
     wait_for(f"a result of {query}", 30, partial(finds, query))
 
 
-def scrape(site: Site, cluster: Cluster) -> None:
-    targets = [f"{pod.host.address}:{pod.port('http')}" for pod in cluster.pods.values()]
+def scrape(site: Site, members: Members) -> None:
+    targets = [f"{host.address}:7422" for host in members.hosts.values()]
     sample = yaml.safe_load((SAMPLES / "monitoring/prometheus.yaml").read_text())
     (job,) = sample["scrape_configs"]
     job |= {"scrape_interval": "1s", "static_configs": [{"targets": targets}]}
-    job["tls_config"]["server_name"] = HOSTS.split(",")[0].replace("*", "quorate-1")
+    job["tls_config"]["server_name"] = name_of(1)
     for needed in (ALERTS, site.certs / "ca.pem"):
         shutil.copy(needed, site.folder)
     file = site.file("prometheus.yaml", json.dumps(sample))
@@ -61,14 +60,12 @@ def test_alert_and_dashboard_have_every_note_that_fails_health_for_milvus() -> N
 
 
 def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
-    cluster = Cluster(site)
     site.files["/bucket"] = site.volume("bucket")
-    cluster.spec["template"]["spec"]["containers"][0]["args"].append("--backup-to=/bucket")
-    cluster.reconcile()
-    scrape(site, cluster)  # early, because Prometheus needs five seconds to find its targets
-    cluster.found()
-    token = site.file("token", cluster.ask("user", "add", "prometheus", "--role", "metrics"))
-    cluster.ask("member", "witness")  # now all know the user; a refusal would raise an alert
+    members = Members(site, flags=["--backup-to=/bucket"])
+    scrape(site, members)  # early, because Prometheus needs five seconds to find its targets
+    members.found()
+    token = site.file("token", members.ask("user", "add", "prometheus", "--role", "metrics"))
+    members.ask("member", "witness")  # now all know the user; a refusal would raise an alert
     token.rename(site.folder / "prometheus.token")
     text = (SAMPLES / "monitoring/dashboard.json").read_text()
     dashboard = json.loads(text.replace("$job", "quorate").replace("$__rate_interval", "1m"))
@@ -79,8 +76,8 @@ def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
         until_found(selector)
     until_found(f"absent({' or '.join(f'({rule})' for rule in RULES.values())})")
 
-    assert get("HTTPS", cluster.pods[1].host.address, 7422, "/metrics") is None
-    cluster.delete(3, SIGKILL)
+    assert get("HTTPS", members.hosts[1].address, 7422, "/metrics") is None
+    members.processes[3].kill()
     until_found('quorate_refused_calls_total{reason="unauthenticated"} > 0')
     until_found(RULES["QuorateMemberAway"])
     until_found(RULES["QuorateWarning"])
@@ -89,5 +86,5 @@ def test_every_metric_of_alerts_and_dashboard_exists(site: Site) -> None:
         for label in re.findall(r"\{\{(\w+)\}\}", target.get("legendFormat", "")):
             # Drops the series that lack this label.
             until_found(f"({target['expr']}) unless on ({label}) vector(0)")
-    cluster.delete(2, SIGKILL)
+    members.processes[2].kill()
     until_found(RULES["QuorateNoLeader"])
