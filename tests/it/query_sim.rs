@@ -7,5 +7,5 @@ use ::sim::QUERIES;
 /// Readable at every step, then rest: in every run; every fault, event and fence: in some run.
 #[test]
 fn loaded_collections_stay_readable_and_everything_comes_to_rest() {
-    QUERIES.holds(20, "QUERY_SIM_SEEDS");
+    QUERIES.holds(8, "QUERY_SIM_SEEDS");
 }

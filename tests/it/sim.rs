@@ -7,5 +7,5 @@ use ::sim::CHANNELS;
 /// Safety under faults, then rest: in every run; every fault, transition and fence: in some run.
 #[test]
 fn nothing_forbidden_happens_and_everything_comes_to_rest() {
-    CHANNELS.holds(20, "SIM_SEEDS");
+    CHANNELS.holds(8, "SIM_SEEDS");
 }

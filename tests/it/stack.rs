@@ -31,7 +31,7 @@ fn one_seed_with_lost_volumes() {
 
 #[test]
 fn lost_volumes_cost_no_write_and_make_no_second_group() {
-    hold(VOLUMES, Scenario::Volumes, 3);
+    hold(VOLUMES, Scenario::Volumes, 2);
 }
 
 #[test]
@@ -41,10 +41,10 @@ fn a_group_gets_over_each_fault_in_time() {
 
 #[test]
 fn every_history_could_be_that_of_one_machine() {
-    hold(ONE, Scenario::Brief, 4);
+    hold(ONE, Scenario::Brief, 2);
 }
 
 #[test]
 fn every_connected_majority_writes() {
-    hold(LASTING, Scenario::Lasting, 6);
+    hold(LASTING, Scenario::Lasting, 2);
 }

@@ -64,7 +64,7 @@ const ALL: &[Step] = &[
     ("the example database", Abreast(|workspace| pytest::in_gate(workspace, "database -m gate"))),
     ("the harness", Pytest("e2e")),
     ("samples for deployment", Pytest("deploy")),
-    ("the page in Chromium", Check(page::check)),
+    ("the page in Chromium", Check(|workspace| page::check(workspace, "run gate"))),
     ("the answers of etcd 3.5", Pytest("etcd -m gate --calls 1000")),
     ("a real etcdctl and Milvus", Pytest("milvus -m gate -n 2")),
 ];

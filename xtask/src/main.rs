@@ -212,7 +212,7 @@ fn run(command: &Command) -> anyhow::Result<()> {
         Command::Containers(it) => pytest::run(&workspace, "containers", &it.words),
         Command::Manual(it) => pytest::run(&workspace, "manual", &it.words),
         Command::Stores(it) => pytest::run(&workspace, "stores", &it.words),
-        Command::Page { part: None } => page::check(&workspace),
+        Command::Page { part: None } => page::check(&workspace, "test"),
         Command::Page { part: Some(part) } if part == "scale" => page::scale(&workspace),
         Command::Page { part: Some(_) } => page::pictures(&workspace),
         Command::Upgrade { folder } => upgrade::run(&workspace, folder.as_deref()),

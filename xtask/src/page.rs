@@ -10,11 +10,11 @@ use crate::workspace::{Workspace, output, run};
 
 const FOLDER: &str = "tests/page";
 
-/// Style and types are checked even where there is no browser.
-pub(crate) fn check(workspace: &Workspace) -> anyhow::Result<()> {
+/// Style and types are checked even where there is no browser. `script` names the tests.
+pub(crate) fn check(workspace: &Workspace, script: &str) -> anyhow::Result<()> {
     install_packages(workspace)?;
     run(&mut npm(workspace, "run lint"))?;
-    in_browser(workspace, "test")
+    in_browser(workspace, script)
 }
 
 /// Needs a release build and an idle machine.

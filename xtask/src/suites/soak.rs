@@ -113,6 +113,7 @@ const TABLE: &[(&str, Load, &str)] = &[
     ("upgrade/may-stop", Light, "deploy test_may_stop.py --old @last"),
     ("upgrade/manual", Light, "manual test_pages.py -k upgrade --old @last"),
 
+    ("page/all", Heavy, "page"),
     ("page/milvus", Heavy, "PAGE_KEEP_PICTURE=1 page pictures"),
     ("page/scale", Heavy, "PAGE_SIZE=10000 PAGE_ROUNDS=3 page scale"),
 

@@ -95,7 +95,7 @@ mod tests {
         assert_eq!(names.len(), select(all(), &[]).unwrap().len());
         let chosen = select(all(), &["page".into(), "milvus/living".into()]).unwrap();
         let chosen = Vec::from_iter(chosen.iter().map(|it| &it.name));
-        assert_eq!(chosen, ["milvus/living", "page/milvus", "page/scale"]);
+        assert_eq!(chosen, ["milvus/living", "page/all", "page/milvus", "page/scale"]);
         assert!(select(all(), &["page".into(), "mil".into()]).is_err());
     }
 }
