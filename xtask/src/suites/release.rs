@@ -9,7 +9,8 @@ type Part = (&'static str, Load, &'static str);
 #[rustfmt::skip]
 const TABLE: &[(&str, u64, &[Part])] = &[
     ("upgrade", 8, &[
-        ("in-turn", Light, "timed upgrade::"),
+        ("in-turn", Light, "timed upgrade:: --skip with_tls"),
+        ("in-turn-tls", Light, "timed upgrade::with_tls"),
         ("stored", Light, "test slow::released::"),
         ("database", Light, "database test_upgrade.py test_releases.py --old @last"),
     ]),

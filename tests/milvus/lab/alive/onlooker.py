@@ -50,7 +50,9 @@ class Onlooker:
     def notes(self) -> list[str]:
         """Those of `health --milvus` about Milvus, whose exit code must agree with them."""
         done = self.group.ask("health", "--milvus", "-o", "json")
-        found = re.findall(r'\{[^{}]*"milvus_[^{}]*\}', done.stdout)
+        findings = json.loads(done.stdout or "{}").get("findings", [])
+        about_milvus = [it for it in findings if it["reason"].startswith("milvus_")]
+        found = [f"{it['reason']}: {it['text']}; {it['remedy']}" for it in about_milvus]
         wanted, said = UNHEALTHY if found else 0, done.stdout + done.stderr
         require(done.returncode == wanted, f"`health --milvus` exited {done.returncode}: {said}")
         return found
@@ -63,7 +65,7 @@ class Onlooker:
 
     def no_notes(self) -> None:
         notes = self.notes()
-        require(not notes, " ".join("".join(notes).split()))
+        require(not notes, "\n".join(notes))
 
     def page(self, member: int, path: str) -> str:
         return get(f"{self.group.url(member)}/{path}")
