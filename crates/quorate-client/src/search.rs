@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::call::Repeat;
 use crate::delay::Delay;
-use crate::error::{Error, ErrorKind, NextStep};
+use crate::error::{Error, NextStep};
 use crate::operator::Operator;
 use crate::route::{Step, Tour};
 
@@ -231,7 +231,8 @@ impl<'a> Search<'a> {
         }
         self.failed.insert(address.to_owned());
         // An attempt that the deadline cut short tells less than the one before at this address.
-        let is_cut = self.left().is_none() && error.kind() == ErrorKind::Timeout;
+        // It ends as a timeout or as a lost connection, whichever timer fires first.
+        let is_cut = self.left().is_none() && error.reason().is_none();
         if !(is_cut && self.last.as_ref().and_then(Error::address) == Some(address)) {
             self.last = Some(error);
         }
@@ -325,12 +326,16 @@ mod tests {
     async fn an_attempt_that_the_deadline_cuts_short_does_not_hide_the_cause() {
         let endpoints = "a:1,b:1".parse().expect("well formed");
         let operator = Operator::connect(&endpoints, crate::Options::default());
-        for (cut_at, told) in [("a:1", "the cause"), ("b:1", "too late")] {
+        let late = tonic::Status::deadline_exceeded("too late");
+        for (cut, told) in [
+            (Error::from_status("a:1", &late), "the cause"),
+            (Error::unreachable("a:1", "too late"), "the cause"),
+            (Error::from_status("b:1", &late), "too late"),
+        ] {
             let mut search = Search::new(&operator, Repeat::Read, false);
             search.failed("a:1", Error::unreachable("a:1", "the cause")).expect("not final");
             tokio::time::advance(operator.options.deadline).await;
-            let cut = Error::from_status(cut_at, &tonic::Status::deadline_exceeded("too late"));
-            search.failed(cut_at, cut).expect("not final");
+            search.failed(cut.address().expect("of an attempt"), cut.clone()).expect("not final");
             let ended = search.next().expect_err("the time is over").to_string();
             assert!(ended.contains(told), "{ended}");
         }
