@@ -78,7 +78,10 @@ pub(crate) async fn bootstrap(
     let shown = match answer {
         Ok(answer) => Bootstrapped { cluster_id: answer.cluster_id, created: true },
         Err(error) if error.reason() == Some("ALREADY_BOOTSTRAPPED") => {
-            let cluster_id = existing(&operator, &members).await?.ok_or(error)?;
+            // A member without data answers first, and knows of no group.
+            let answers = Answers::of(&operator, &members, global).await;
+            let Some(member) = answers.in_a_group.first() else { return Err(error.into()) };
+            let cluster_id = existing(member, &members).await?.ok_or(error)?;
             Bootstrapped { cluster_id, created: false }
         }
         Err(error) => return Err(advise_to_repeat(error)),

@@ -13,7 +13,7 @@ use restore::Memory;
 use restore::destination::words;
 
 /// The addresses may include machines that are gone.
-const ANSWER_WAIT: Duration = Duration::from_secs(1);
+const ANSWER_WAIT: Duration = Duration::from_secs(3);
 
 /// What the members say before anything is changed.
 #[derive(Debug, Default)]
