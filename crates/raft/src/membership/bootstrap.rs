@@ -78,7 +78,9 @@ pub(crate) async fn bootstrap(
     if let Some(cluster) = replica.wanted_by() {
         return wiped(replica.me.member, cluster);
     }
-    for told in check_founders(replica, &members).await? {
+    let answers = check_founders(replica, &members).await?;
+    check_versions(&answers, replica.options.oldest_level)?;
+    for told in answers {
         if let Some(cluster) = ClusterId::parse(&told.wanted_by) {
             return wiped(told.member, cluster);
         }
@@ -98,11 +100,7 @@ pub(crate) async fn restore(
     seed: Seed,
 ) -> Result<ClusterId, BootstrapError> {
     let (_one, raft) = begin(replica)?;
-    let answers = check_founders(replica, &members).await?;
-    if let Some(old) = answers.iter().find(|told| told.known_level < replica.options.known_level) {
-        let member = old.member;
-        return Err(BootstrapError::Members(format!("member {member} runs an older version")));
-    }
+    check_versions(&check_founders(replica, &members).await?, replica.options.known_level)?;
     check_abandoned(replica, &members).await?;
     let cluster = enrol(replica, &members, seed.lineage.clone()).await?;
     let (snapshots, name) = (Arc::clone(&replica.snapshots), cluster.to_string());
@@ -139,6 +137,11 @@ pub(crate) async fn check_founders(
         answers.push(probe(replica, member, begun.as_ref()).await?);
     }
     Ok(answers)
+}
+
+fn check_versions(answers: &[ProbeResponse], level: u32) -> Result<(), BootstrapError> {
+    let Some(old) = answers.iter().find(|told| told.known_level < level) else { return Ok(()) };
+    Err(BootstrapError::Members(format!("member {} runs an older version: upgrade it", old.member)))
 }
 
 /// Fails while a group with a leader has one of these addresses: the new group would fence it.

@@ -76,6 +76,20 @@ fn a_leader_without_room_hands_over_to_a_member_with_room() {
 }
 
 #[test]
+fn bootstrap_is_refused_only_beside_a_release_that_is_no_longer_served() {
+    let group = Group::bare(3, |options| {
+        options.known_level = [11, 10, 9][usize::try_from(options.member).unwrap() - 1];
+        options.oldest_level = 10;
+    });
+    let mut members = group.members();
+    let found = |members| group.block(1, |handle| async move { handle.bootstrap(members).await });
+    let refusal = found(members.clone()).unwrap_err().to_string();
+    assert!(refusal.contains("member 3 runs an older version"), "{refusal}");
+    members.pop();
+    found(members).unwrap();
+}
+
+#[test]
 fn bootstrap_is_refused_where_data_is() {
     let mut group = Group::three(|_| {});
     let members = group.members();
