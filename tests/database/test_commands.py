@@ -107,7 +107,8 @@ async def test_a_restore_warns_also_after_the_list_was_turned_off(work: Path) ->
 
     async def warns() -> bool:
         plan = await cluster.cli("backup", "restore", backups, f"--at={before}", "--dry-run")
-        return 'may lack files or the beginning of a channel: "one".' in plan.stderr
+        warning = r'of a channel: "one"\. Everything is retained from \d{4}-\d\d-\d\dT\S+Z on'
+        return bool(re.search(warning, plan.stderr))
 
     async def is_backed_up() -> bool:
         status = json.loads((await cluster.cli("status", "--output=json")).stdout)

@@ -38,8 +38,9 @@ pub(crate) fn warning(
     (!affected.is_empty()).then(|| {
         format!(
             "this state is older than garbage_retention_ms, so these collections may lack files or \
-             the beginning of a channel: {}{more}. Everything is retained from {horizon} on",
-            Vec::from_iter(named).join(", ")
+             the beginning of a channel: {}{more}. Everything is retained from {} on",
+            Vec::from_iter(named).join(", "),
+            input::moments::time(horizon.0)
         )
     })
 }
