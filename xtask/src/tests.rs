@@ -11,10 +11,11 @@ use crate::workspace::{Workspace, run};
 
 /// The slow tests that the gate leaves to the long suites. Of the released data it opens one
 /// archive of each format.
-const LONGEST: [&str; 21] = [
+const LONGEST: [&str; 22] = [
     "slow::bench::",
     "slow::certificates::",
     "slow::cleanup::",
+    "slow::deadlines::",
     "slow::etcd_keys::dead_processes::",
     "slow::etcd_keys::memory::",
     "slow::etcd_keys::past::",

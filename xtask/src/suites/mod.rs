@@ -32,8 +32,10 @@ pub(crate) struct Release {
 pub(crate) struct Soak {
     #[command(flatten)]
     choice: Choice,
-    /// Run only those that have waited longest, as many as took this long last time
+    /// Run only those that have waited longest, as many as took this long last time, and at
+    /// least one
     #[arg(long, required_unless_present_any = ["names", "list"])]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     minutes: Option<u32>,
 }
 

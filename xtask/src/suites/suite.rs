@@ -54,6 +54,7 @@ mod tests {
     use super::*;
     use crate::suites::release;
     use crate::suites::soak::all;
+    use crate::tidy::tree;
     use crate::workspace::Workspace;
 
     /// Benchmarks, which judge no behaviour, and what `page pictures` runs.
@@ -87,6 +88,21 @@ mod tests {
         }
         assert!(files > 60);
         assert_eq!(left_out, [""; 0], "nothing runs these");
+    }
+
+    #[test]
+    fn the_suites_that_documents_name_exist() {
+        let (mut commands, files) = (0, tree::read(&Workspace::find().unwrap().root).unwrap());
+        for file in files.iter().filter(|file| file.has_extension("md")) {
+            for command in file.text.split("ci soak ").skip(1) {
+                let words = command.split(['`', '\n', '#']).next().unwrap().split_whitespace();
+                let is_name = |word: &&str| word.starts_with(|it: char| it.is_ascii_lowercase());
+                select(all(), &Vec::from_iter(words.take_while(is_name).map(String::from)))
+                    .unwrap();
+                commands += 1;
+            }
+        }
+        assert!(commands > 5);
     }
 
     #[test]
