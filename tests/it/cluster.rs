@@ -69,16 +69,25 @@ pub(crate) fn owners(channels: &[v1::Channel]) -> Vec<(String, u64, u64)> {
         .collect()
 }
 
-pub(crate) async fn quick_sessions(group: &Group) {
-    let values = [("ttl_ms", "1500"), ("settle_ms", "50"), ("margin_ms", "300")];
+pub(crate) async fn set(group: &Group, values: &[(&str, &str)]) {
     let values = values.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
     group.operator().set_settings(v1::SetSettingsRequest { write: None, values }).await.unwrap();
+}
+
+/// For a test that waits for a session to expire.
+pub(crate) async fn quick_sessions(group: &Group) {
+    set(group, &[("ttl_ms", "1500"), ("settle_ms", "50"), ("margin_ms", "300")]).await;
+}
+
+/// For a test in which no session may expire, however slow the machine is.
+pub(crate) async fn lasting_sessions(group: &Group) {
+    set(group, &[("ttl_ms", "300000"), ("settle_ms", "50")]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn channels_are_watched_and_survive_the_loss_of_the_leader() {
     let mut group = Group::start(3).await;
-    quick_sessions(&group).await;
+    lasting_sessions(&group).await;
     let workers = two_workers(&group, ["a", "b"]).await;
     group.watch(&["c1", "c2", "c3", "c4"]).await;
     let before = all_watched(&group, 4).await;
@@ -152,7 +161,7 @@ async fn a_lost_worker_gives_up_its_channels_and_its_claims_are_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_drained_worker_leaves_without_a_gap_in_ownership() {
     let group = Group::start(1).await;
-    quick_sessions(&group).await;
+    lasting_sessions(&group).await;
     let [stays, leaves] = two_workers(&group, ["stays", "leaves"]).await;
     group.watch(&["c1", "c2", "c3", "c4"]).await;
     all_watched(&group, 4).await;

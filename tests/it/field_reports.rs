@@ -1,5 +1,5 @@
 //! Goal: field reports of sessions that need the wire hold. Method: groups of real coordinators are
-//! read while the leadership moves or the quorum is lost.
+//! read while the quorum is lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,56 +10,11 @@ use client::{CancellationToken, proto as v1};
 use tests::harness::{Group, wait_for};
 use tokio::task::JoinHandle;
 
-use crate::cluster::{quick_sessions, two_workers};
 use crate::query_codes::create;
 use crate::query_node::Query;
 
 /// For a write that cannot be committed.
 const QUICK: Duration = Duration::from_millis(300);
-
-/// What is told of a silent session stays in range while the leadership moves 5 times.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_silence_told_is_in_range_or_the_answer_is_retriable() {
-    let group = Group::start(3).await;
-    quick_sessions(&group).await;
-    let [lives, dies] = two_workers(&group, ["lives", "dies"]).await;
-    group.watch(&["c1", "c2"]).await;
-    crate::cluster::all_watched(&group, 2).await;
-    dies.die();
-    // The ttl and the grace of the settings, and one step of the meter.
-    let most = 1_500 + 2_000 + 600;
-    let mut reads = 0;
-    for round in 0..5_usize {
-        let leader = group.leader().await;
-        let to = u64::try_from((leader + 1) % 3 + 1).unwrap();
-        let pinned = group.pinned(leader);
-        let moving =
-            tokio::spawn(
-                async move { pinned.transfer_leader(v1::TransferLeaderRequest { to }).await },
-            );
-        for at in (0..3).cycle().take(200) {
-            let read = v1::ReadOptions { min_revision: 0, consistency: 2 };
-            let request = v1::ListNodesRequest { read: Some(read), ..Default::default() };
-            match group.pinned(at).list_nodes(request).await {
-                Ok(answer) => {
-                    reads += 1;
-                    for node in answer.nodes {
-                        assert!(node.silent_ms <= most, "{} ms in round {round}", node.silent_ms);
-                    }
-                }
-                Err(error) => {
-                    let reason = error.reason().unwrap_or_default().to_owned();
-                    assert!(["NOT_LEADER", "NO_LEADER"].contains(&reason.as_str()), "{error}");
-                }
-            }
-        }
-        moving.await.unwrap().unwrap();
-    }
-    assert!(reads >= 100, "{reads} reads were answered");
-    lives.die();
-    group.check().await;
-    group.end().await;
-}
 
 /// 1. A node of a resource group dies. 2. That it leaves cannot be committed, three times.
 /// 3. It can be.

@@ -7,22 +7,17 @@ use bytes::Bytes;
 use client::proto as v1;
 use client::proto::channel_service_client::ChannelServiceClient;
 use client::proto::session_response::Body as Down;
-use client::{CancellationToken, agent};
 use raft::MemoryDisk;
 use tests::harness::{Group, wait_for};
-use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::api::{Raw, ack, connect, reason, registration};
-use crate::cluster::{Running, all_watched, owners, quick_sessions, two_workers, worker};
+use crate::cluster::{
+    Running, all_watched, lasting_sessions, owners, quick_sessions, set, two_workers, worker,
+};
 use crate::history::page;
 use crate::verdicts::ask;
-
-async fn set(group: &Group, values: &[(&str, &str)]) {
-    let values = values.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-    group.operator().set_settings(v1::SetSettingsRequest { write: None, values }).await.unwrap();
-}
 
 async fn describe(group: &Group, name: &str) -> v1::Channel {
     let request = v1::DescribeChannelRequest { read: None, name: name.to_owned() };
@@ -183,7 +178,7 @@ async fn lost_directives_and_lost_acknowledgements_cost_nothing() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_never_tell_of_the_old_owner() {
     let group = Group::start(3).await;
-    quick_sessions(&group).await;
+    lasting_sessions(&group).await;
     let workers = two_workers(&group, ["a", "b"]).await;
     group.watch(&["c1"]).await;
     let mut before = all_watched(&group, 1).await.remove(0);
@@ -231,58 +226,6 @@ async fn buffered_unknown_and_dropped_are_told_apart() {
     let goes = find("goes").await.unwrap();
     assert_eq!((goes.phase(), goes.dropped), (v1::ChannelPhase::Unspecified, true));
     assert_eq!(find("never").await.unwrap_err().reason(), Some("UNKNOWN_CHANNEL"));
-    group.end().await;
-}
-
-/// An agent that was told of one coordinator only.
-fn worker_at(group: &Group, at: usize, name: &str) -> CancellationToken {
-    let stop = CancellationToken::new();
-    let endpoints = group.client_address(at).parse().unwrap();
-    let options = agent::AgentOptions::new(endpoints, name, v1::Role::Data);
-    let demo = client::demo::DemoOptions {
-        watch: Duration::ZERO,
-        release: Duration::ZERO,
-        ..Default::default()
-    };
-    let demo = client::demo::DemoWorker::new(demo, |_| {});
-    tokio::spawn(agent::run(options, demo, stop.clone()));
-    stop
-}
-
-/// Three times the ttl of `quick_sessions` pass.
-async fn outlive(group: &Group) {
-    let until = Instant::now() + Duration::from_millis(3 * 1_500);
-    wait_for("three times the ttl", || async {
-        group.channels().await;
-        (Instant::now() >= until).then_some(())
-    })
-    .await;
-}
-
-/// For three times the ttl, before and after the leader is gone.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_worker_that_knows_only_a_follower_keeps_its_session() {
-    let mut group = Group::start(3).await;
-    quick_sessions(&group).await;
-    let leader = group.leader().await;
-    let follower = (leader + 1) % 3;
-    let stop = worker_at(&group, follower, "w");
-    group.watch(&["c1"]).await;
-    let before = owners(&all_watched(&group, 1).await);
-    // A renewal on a follower is answered with the leader, never swallowed.
-    let uri = format!("http://{}", group.client_address(follower));
-    let wire = Channel::from_shared(uri).unwrap().connect().await.unwrap();
-    let status = Raw::open(&wire).await.register("other").await.unwrap_err();
-    assert_eq!(reason(&status), "NOT_LEADER");
-    outlive(&group).await;
-    assert_eq!(owners(&all_watched(&group, 1).await), before);
-    group.stop(leader).await;
-    group.leader().await;
-    group.restart(leader).await;
-    outlive(&group).await;
-    assert_eq!(owners(&all_watched(&group, 1).await), before, "never expired");
-    stop.cancel();
-    group.check().await;
     group.end().await;
 }
 

@@ -4,6 +4,7 @@
 mod bench;
 mod certificates;
 mod cleanup;
+mod deadlines;
 mod etcd_keys;
 mod fences;
 mod python;

@@ -1,7 +1,6 @@
 """A Milvus that collects garbage every 3 s, its store, and an operator who does what is printed."""
 
 import json
-import re
 import shlex
 import shutil
 import time
@@ -17,7 +16,7 @@ from harness.object_store import Store
 from harness.paths import ETCDCTL
 from harness.processes import Processes, tool
 from harness.relay import HttpRelay
-from harness.remedies import Shell, printed
+from harness.remedies import Shell, commands, printed
 from harness.waiting import wait_for
 from lab import story
 from lab.milvus import BRISK, Standalone
@@ -169,9 +168,9 @@ class Site:
 
     def follow_first(self, advice: str, begins: str, more: str = "", code: int = 0) -> str:
         """Runs the first command in the advice, which must begin so. Returns what it prints."""
-        commands = re.findall(r"`(quorate [^`]*)`", advice)
-        require(commands and commands[0].startswith(begins), f"not `{begins}`: {advice}")
-        return self.shell.run(commands[0] + more, code)
+        found = commands(advice)
+        require(found and found[0].startswith(begins), f"not `{begins}`: {advice}")
+        return self.shell.run(found[0] + more, code)
 
     def backed_up(self) -> None:
         until_backed_up(lambda: self.group.ask("status", "-o", "json").stdout)
