@@ -117,8 +117,7 @@ impl KeySpaceService for KeySpace {
     ) -> Result<Response<v1::DescribeKeySpaceResponse>, Status> {
         let v1::DescribeKeySpaceRequest { read, hash_keys } = request.into_inner();
         let turn = if hash_keys { Some(self.0.forecast_turn().await?) } else { None };
-        let view = self.0.reads.view(read.as_ref()).await?;
-        let header = Some(self.0.reads.header(&view));
+        let (view, header) = self.0.reads.view_with_header(read.as_ref()).await?;
         let described = net::host::spawn_blocking(move || described(&view.state, turn.is_some()));
         let described = described.await.map_err(|_| status::stopping())?;
         let is_query_coordinator = self.is_query_coordinator();

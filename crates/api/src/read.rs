@@ -121,6 +121,16 @@ impl Reads {
         }
     }
 
+    /// A [view](Self::view), and the header of an answer that is made from it.
+    pub(crate) async fn view_with_header(
+        &self,
+        options: Option<&v1::ReadOptions>,
+    ) -> Result<(View, Option<v1::ReadHeader>), Status> {
+        let view = self.view(options).await?;
+        let header = self.header(&view);
+        Ok((view, Some(header)))
+    }
+
     /// Says where an answer made from `view` comes from.
     #[must_use]
     pub fn header(&self, view: &View) -> v1::ReadHeader {

@@ -146,12 +146,10 @@ async fn add(
     Ok(operator.watch_channels(request).await?.receipt)
 }
 
-/// All channels that fit, page by page.
-pub(crate) async fn all(
+async fn all(
     operator: &Operator,
     filter: &List,
     global: &Global,
-    mut page: impl FnMut(usize),
 ) -> Result<Vec<shape::Channel>, Failure> {
     let phase = match filter.phase {
         None => ChannelPhase::Unspecified,
@@ -170,25 +168,15 @@ pub(crate) async fn all(
             node_id => node_id?,
         },
     };
-    let mut channels = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = ListChannelsRequest {
-            read: global.read(),
-            page_size: 1000,
-            page_token,
-            collection,
-            node_id,
-            phase: phase.into(),
-        };
-        let answer = operator.list_channels(request).await?;
-        channels.extend(answer.channels.into_iter().map(shape::Channel::from));
-        page(channels.len());
-        page_token = answer.next_page_token;
-        if page_token.is_empty() {
-            return Ok(channels);
-        }
-    }
+    let request = ListChannelsRequest {
+        read: global.read(),
+        page_size: 1000,
+        page_token: String::new(),
+        collection,
+        node_id,
+        phase: phase.into(),
+    };
+    Ok(operator.all_channels(request).await?.into_iter().map(shape::Channel::from).collect())
 }
 
 async fn list(
@@ -198,8 +186,7 @@ async fn list(
     output: &Output,
 ) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "reading channels");
-    let count = |count| progress.set(u64::try_from(count).unwrap_or(0));
-    let channels = all(operator, filter, global, count).await?;
+    let channels = all(operator, filter, global).await?;
     let of_milvus = match filter {
         List { collection: None, node: None, phase: None } => {
             milvus::channel_table(operator, global, output).await

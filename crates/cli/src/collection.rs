@@ -15,7 +15,7 @@ use client::proto::{
     GetLoadProgressRequest, GetShardLeadersRequest, ListCollectionsRequest, LoadProgress,
     LoadStatus, RefreshTargetRequest, RetryQuarantinedRequest,
 };
-use console::{Failure, Global, Output, columns, connect, pairs, render, table};
+use console::{Failure, Global, Output, columns, connect, pairs, table};
 use serde_json::{Value, json};
 
 use crate::database;
@@ -282,7 +282,7 @@ async fn describe(
         "name": spec.name,
         "aliases": spec.aliases,
         "database": spec.database,
-        "schema": render::hex(&spec.schema),
+        "schema": hex::encode(&spec.schema),
         "replica_number": spec.replica_number,
         "resource_groups": spec.resource_groups,
         "partitions": spec.partitions.iter().map(|partition| {

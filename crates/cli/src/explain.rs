@@ -42,7 +42,7 @@ struct Explained {
 }
 
 #[derive(Serialize)]
-struct Step {
+pub(crate) struct Step {
     revision: u64,
     at_ms: u64,
     event: String,
@@ -59,33 +59,25 @@ struct Candidate {
 }
 
 impl From<ExplainStep> for Step {
-    fn from(step: ExplainStep) -> Self {
-        Self {
-            revision: step.revision,
-            at_ms: step.at_ms,
-            event: step.event,
-            caused_by: step.caused_by,
-            actor: step.actor,
-        }
+    fn from(ExplainStep { revision, at_ms, event, caused_by, actor }: ExplainStep) -> Self {
+        Self { revision, at_ms, event, caused_by, actor }
     }
 }
 
 /// Explains it.
 pub(crate) async fn run(command: Explain, global: &Global, output: &Output) -> Result<(), Failure> {
-    let name = match command {
-        Explain::Channel { name } => name,
-        Explain::Segment(segment) => {
-            return explain_item::run(segment.into(), global, output).await;
-        }
-        Explain::Shard(shard) => return explain_item::run(shard.into(), global, output).await,
-        Explain::Collection(named) => {
-            return explain_item::run(named.collection(), global, output).await;
-        }
-        Explain::Replica(replica) => {
-            return explain_item::run(replica.into(), global, output).await;
-        }
-        Explain::Node(named) => return explain_item::run(named.node(), global, output).await,
+    let question = match command {
+        Explain::Channel { name } => return channel(name, global, output).await,
+        Explain::Segment(segment) => segment.into(),
+        Explain::Shard(shard) => shard.into(),
+        Explain::Collection(named) => named.collection(),
+        Explain::Replica(replica) => replica.into(),
+        Explain::Node(named) => named.node(),
     };
+    explain_item::run(question, global, output).await
+}
+
+async fn channel(name: String, global: &Global, output: &Output) -> Result<(), Failure> {
     let request = ExplainChannelRequest { read: global.read(), name: name.clone() };
     let operator = connect(global)?;
     let answer = match operator.explain_channel(request).await {
@@ -145,21 +137,19 @@ fn text(explained: &Explained) -> String {
         parts.push(table.to_string());
     }
     if !explained.history.is_empty() {
-        let mut table = table(["revision", "at", "event", "caused by", "actor"]);
-        for step in &explained.history {
-            table.add_row([
-                step.revision.to_string(),
-                render::time(step.at_ms),
-                step.event.clone(),
-                step.caused_by.clone(),
-                step.actor.clone(),
-            ]);
-        }
-        parts.push(table.to_string());
+        parts.push(history(&explained.history));
     }
     let shape::Channel { name, added_revision, .. } = &explained.channel;
     if explained.history.iter().all(|step| step.revision > *added_revision) {
         parts.push(format!("and more before that: quorate events --channel {name}"));
     }
     parts.join("\n\n")
+}
+
+pub(crate) fn history(steps: &[Step]) -> String {
+    let mut table = table(["revision", "at", "event", "caused by", "actor"]);
+    for Step { revision, at_ms, event, caused_by, actor } in steps {
+        table.add_row([&revision.to_string(), &render::time(*at_ms), event, caused_by, actor]);
+    }
+    table.to_string()
 }

@@ -13,6 +13,7 @@ use console::{Failure, Global, Moment, Output, connect, pairs, parse, render, ta
 use serde_json::{Value, json};
 
 use crate::collection::collection_ref;
+use crate::explain::{Step, history};
 use crate::labels::Labels;
 use crate::names::Names;
 
@@ -23,14 +24,8 @@ use crate::past::look_up;
 pub(crate) struct Segment {
     /// Id of the segment.
     segment: u64,
-    /// Its collection, by name or id.
-    #[arg(long)]
-    collection: String,
-    /// Replica to look at; default: the first.
-    #[arg(long, default_value_t = 0, hide_default_value = true, value_parser = parse::replica)]
-    replica: u64,
     #[command(flatten)]
-    past: Past,
+    flags: ItemFlags,
 }
 
 /// Arguments of `explain shard`.
@@ -38,6 +33,12 @@ pub(crate) struct Segment {
 pub(crate) struct Shard {
     /// Name of its channel.
     channel: String,
+    #[command(flatten)]
+    flags: ItemFlags,
+}
+
+#[derive(Debug, Args)]
+struct ItemFlags {
     /// Its collection, by name or id.
     #[arg(long)]
     collection: String,
@@ -88,27 +89,23 @@ fn request(past: &Past, what: What) -> Question {
     Question { what, at: past.at, collection: None }
 }
 
+impl ItemFlags {
+    fn question(self, channel: String, segment_id: u64) -> Question {
+        let collection = Some(collection_ref(&self.collection));
+        let item = ExplainItem { collection, replica_id: self.replica, channel, segment_id };
+        Question { collection: Some(self.collection), ..request(&self.past, What::Item(item)) }
+    }
+}
+
 impl From<Segment> for Question {
     fn from(asked: Segment) -> Self {
-        let item = ExplainItem {
-            collection: Some(collection_ref(&asked.collection)),
-            replica_id: asked.replica,
-            channel: String::new(),
-            segment_id: asked.segment,
-        };
-        Self { collection: Some(asked.collection), ..request(&asked.past, What::Item(item)) }
+        asked.flags.question(String::new(), asked.segment)
     }
 }
 
 impl From<Shard> for Question {
     fn from(asked: Shard) -> Self {
-        let item = ExplainItem {
-            collection: Some(collection_ref(&asked.collection)),
-            replica_id: asked.replica,
-            channel: asked.channel,
-            segment_id: 0,
-        };
-        Self { collection: Some(asked.collection), ..request(&asked.past, What::Item(item)) }
+        asked.flags.question(asked.channel, 0)
     }
 }
 
@@ -203,16 +200,11 @@ async fn legend(
     Ok(node_ids.iter().filter_map(named).collect::<Vec<_>>().join(", "))
 }
 
+fn because(answer: &ExplainResponse) -> Vec<Step> {
+    answer.because.iter().cloned().map(Step::from).collect()
+}
+
 fn shown(answer: &ExplainResponse) -> Value {
-    let because = answer.because.iter().map(|step| {
-        json!({
-            "revision": step.revision,
-            "at_ms": step.at_ms,
-            "event": step.event,
-            "caused_by": step.caused_by,
-            "actor": step.actor,
-        })
-    });
     let candidates = answer.candidates.iter().map(|one| {
         json!({
             "node_id": one.node_id,
@@ -231,7 +223,7 @@ fn shown(answer: &ExplainResponse) -> Value {
         "collection_id": collection_of(answer),
         "waits": answer.waits,
         "unblocked_by": answer.unblocked_by,
-        "because": because.collect::<Vec<_>>(),
+        "because": because(answer),
         "candidates": candidates.collect::<Vec<_>>(),
         "lines": answer.lines,
     })
@@ -247,17 +239,7 @@ fn text(answer: &ExplainResponse) -> String {
         ]),
     ];
     if !answer.because.is_empty() {
-        let mut steps = table(["revision", "at", "event", "caused by", "actor"]);
-        for step in &answer.because {
-            steps.add_row([
-                step.revision.to_string(),
-                render::time(step.at_ms),
-                step.event.clone(),
-                step.caused_by.clone(),
-                step.actor.clone(),
-            ]);
-        }
-        parts.push(steps.to_string());
+        parts.push(history(&because(answer)));
     }
     if !answer.candidates.is_empty() {
         let header = ["node", "used", "limit", "own items", "share ‰", "gain", "refused because"];

@@ -39,7 +39,7 @@ async fn list(global: &Global, output: &Output) -> Result<(), Failure> {
             "collection_id": it.collection_id,
             "segment_id": it.segment_id,
             "channel": it.channel,
-            "metadata": render::hex(&it.metadata),
+            "metadata": hex::encode(&it.metadata),
             "unneeded_since_ms": it.unneeded_since_ms,
         })
     };
@@ -47,7 +47,7 @@ async fn list(global: &Global, output: &Output) -> Result<(), Failure> {
         json!({
             "collection_id": it.collection_id,
             "channel": it.channel,
-            "position": render::hex(&it.position),
+            "position": hex::encode(&it.position),
             "dropped": it.dropped,
             "unneeded_since_ms": it.unneeded_since_ms,
         })

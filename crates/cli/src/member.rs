@@ -169,8 +169,8 @@ pub(crate) async fn witnesses(
         member: witness.member,
         reachable: witness.reachable,
         index: witness.index,
-        witness: render::hex(&witness.witness),
-        digest: render::hex(&witness.digest),
+        witness: hex::encode(&witness.witness),
+        digest: hex::encode(&witness.digest),
     };
     let witnesses = answer.witnesses.into_iter().map(witness).collect();
     Ok(Witnesses { equal: answer.equal, witnesses })

@@ -145,7 +145,7 @@ pub(crate) async fn run(command: Move, global: &Global, output: &Output) -> Resu
     if items.is_empty() {
         return Err(Failure::usage("name the items to move, or the node to move from with --from"));
     }
-    let mut before = all_pins(&operator, None).await?;
+    let mut before = operator.all_pins(ListPinsRequest::default()).await?;
     before.retain(|pin| pin.collection_id == collection && items.contains(&item(pin)));
     let request = PinItemsRequest {
         write: None,
@@ -197,7 +197,7 @@ async fn tell_replaced(operator: &Operator, before: &[proto::Pin], output: &Outp
         return;
     }
     // The write is done, whatever becomes of this read.
-    let Ok(now) = all_pins(operator, None).await else { return };
+    let Ok(now) = operator.all_pins(ListPinsRequest::default()).await else { return };
     let terms =
         |pin: &proto::Pin| (pin.replica_id, item(pin), pin.worker.clone(), pin.stay, pin.until_ms);
     let now: BTreeSet<_> = now.iter().map(terms).collect();
@@ -269,25 +269,9 @@ pub(crate) async fn pin(command: Pin, global: &Global, output: &Output) -> Resul
     show_receipt(output, operator.unpin_items(request).await?.receipt)
 }
 
-async fn all_pins(
-    operator: &Operator,
-    read: Option<proto::ReadOptions>,
-) -> Result<Vec<proto::Pin>, Failure> {
-    let mut pins = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = ListPinsRequest { read, page_size: 1000, page_token };
-        let answer = operator.list_pins(request).await?;
-        pins.extend(answer.pins);
-        page_token = answer.next_page_token;
-        if page_token.is_empty() {
-            return Ok(pins);
-        }
-    }
-}
-
 async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(), Failure> {
-    let pins = all_pins(operator, global.read()).await?;
+    let request = ListPinsRequest { read: global.read(), page_size: 1000, ..Default::default() };
+    let pins = operator.all_pins(request).await?;
     let shown: Vec<Value> = pins.iter().map(pin_json).collect();
     let collections = Labels::collections(operator, global, output).await;
     let nodes = Labels::nodes(operator, global, output).await;

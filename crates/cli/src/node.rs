@@ -6,8 +6,7 @@ mod ended;
 use clap::Subcommand;
 use client::Operator;
 use client::proto::{
-    DescribeNodeRequest, FreezeNodeRequest, ListNodesRequest, RevokeNodeRequest, ThawNodeRequest,
-    UndrainNodeRequest,
+    DescribeNodeRequest, FreezeNodeRequest, RevokeNodeRequest, ThawNodeRequest, UndrainNodeRequest,
 };
 use console::{Failure, Global, Output, Progress, connect, pairs, render, table};
 use serde::Serialize;
@@ -94,30 +93,10 @@ pub(crate) async fn run(command: Node, global: &Global, output: &Output) -> Resu
     show_receipt(output, receipt)
 }
 
-/// All nodes, page by page.
-pub(crate) async fn all(
-    operator: &Operator,
-    global: &Global,
-    mut page: impl FnMut(usize),
-) -> Result<Vec<shape::Node>, Failure> {
-    let mut nodes = Vec::new();
-    let mut page_token = String::new();
-    loop {
-        let request = ListNodesRequest { read: global.read(), page_size: 1000, page_token };
-        let answer = operator.list_nodes(request).await?;
-        nodes.extend(answer.nodes.into_iter().map(shape::Node::from));
-        page(nodes.len());
-        page_token = answer.next_page_token;
-        if page_token.is_empty() {
-            return Ok(nodes);
-        }
-    }
-}
-
 async fn list(operator: &Operator, global: &Global, output: &Output) -> Result<(), Failure> {
     let progress = Progress::spinner(output, "reading nodes");
-    let nodes =
-        all(operator, global, |count| progress.set(u64::try_from(count).unwrap_or(0))).await?;
+    let nodes = operator.all_nodes(global.read()).await?;
+    let nodes = Vec::from_iter(nodes.into_iter().map(shape::Node::from));
     let gone = ended::all(operator, global).await?;
     drop(progress);
     if nodes.is_empty() {

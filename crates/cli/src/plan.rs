@@ -7,7 +7,7 @@ use clap::Args;
 use client::ErrorKind;
 use client::proto::{AssumedNodes, FollowPlanRequest, PlanBalanceRequest, PlanBalanceResponse};
 use console::{
-    Code, Consistency, Failure, Global, Output, connect, pairs, parse::bytes, render, table,
+    Code, Consistency, Failure, Global, Output, connect, pairs, parse, parse::bytes, render, table,
 };
 use serde_json::{Value, json};
 
@@ -33,7 +33,7 @@ pub(crate) struct Ask {
     #[arg(long, value_name = "LABELS:MEM", value_parser = assumed)]
     add: Vec<AssumedNodes>,
     /// Assume this value of a setting.
-    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse::assignment)]
     set: Vec<(String, String)>,
     /// Bytes that one node loads in a second.
     #[arg(long, value_name = "BYTES", default_value = "200MiB", value_parser = speed)]
@@ -49,11 +49,6 @@ pub(crate) struct Apply {
     /// Hash of the plan, as shown by `balance plan`.
     #[arg(long, value_name = "HASH")]
     plan: String,
-}
-
-fn setting(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("KEY=VALUE is needed")?;
-    Ok((key.to_owned(), value.to_owned()))
 }
 
 fn speed(text: &str) -> Result<u64, String> {
@@ -74,7 +69,7 @@ fn assumed(text: &str) -> Result<AssumedNodes, String> {
     };
     let mut known = BTreeMap::new();
     for label in labels.split(',').filter(|label| !label.is_empty()) {
-        let (name, value) = setting(label)?;
+        let (name, value) = parse::assignment(label)?;
         if known.insert(name.clone(), value).is_some() {
             return Err(format!("label {name} is given twice"));
         }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use clap::Subcommand;
 use client::proto::{GetSettingsRequest, SetSettingsRequest};
 use client::{ErrorKind, Operator};
-use console::{Code, Failure, Global, Output, connect, table};
+use console::{Code, Failure, Global, Output, connect, parse, table};
 use serde::Serialize;
 
 use crate::operator::show_receipt;
@@ -27,7 +27,7 @@ pub(crate) enum Settings {
     /// Change settings: all of them or none.
     Set {
         /// Settings to change; times may have units, as in ttl_ms=5m.
-        #[arg(required = true, value_parser = assignment, value_name = "NAME=VALUE")]
+        #[arg(required = true, value_parser = parse::assignment, value_name = "NAME=VALUE")]
         values: Vec<(String, String)>,
     },
 }
@@ -138,13 +138,5 @@ fn unknown(name: &str, settings: &[Setting]) -> String {
     match server::settings::similar(name, known).or(longer) {
         Some(similar) => format!("unknown setting `{name}`; did you mean `{similar}`?"),
         None => format!("unknown setting `{name}`; `quorate settings list` shows all"),
-    }
-}
-
-fn assignment(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        // Some settings may be nothing: the group judges the value.
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("must be NAME=VALUE, such as ttl_ms=3000".to_owned()),
     }
 }

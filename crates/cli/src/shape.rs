@@ -117,7 +117,7 @@ impl From<proto::Channel> for Channel {
             name: spec.name,
             collection: spec.collection,
             pchannel: spec.pchannel,
-            positions: render::hex(&spec.positions),
+            positions: hex::encode(&spec.positions),
             schema_ref: spec.schema_ref,
             phase: render::phase(channel.phase),
             owner: channel.owner.map(Owner::from),
@@ -132,7 +132,7 @@ impl From<proto::Channel> for Channel {
             placed_by: channel.placed_by,
             placed_cause: channel.placed_cause,
             added_revision: channel.added_revision,
-            committed_positions: render::hex(&channel.committed_positions),
+            committed_positions: hex::encode(&channel.committed_positions),
             committed_revision: channel.committed_revision,
         }
     }

@@ -53,7 +53,7 @@ async fn take(global: &Global, output: &Output) -> Result<(), Failure> {
         term: answer.term,
         file: answer.file,
         bytes: answer.bytes,
-        digest: render::hex(&answer.digest),
+        digest: hex::encode(&answer.digest),
     };
     output.show(&taken, |taken| {
         pairs([

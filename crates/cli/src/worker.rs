@@ -13,7 +13,7 @@ use client::cleaner::{CleanerObserver, CleanerOptions};
 use client::demo::{DemoCleaner, DemoEvent, DemoFault, DemoOptions, DemoWorker};
 use client::{CancellationToken, Endpoints, proto};
 use console::waiting::ADDRESS_HINT;
-use console::{Failure, Global, Output, parse::duration, stop};
+use console::{Failure, Global, Output, parse, parse::duration, stop};
 use serde::Serialize;
 
 /// Arguments of `worker`.
@@ -29,7 +29,7 @@ pub(crate) struct Worker {
     #[arg(long)]
     address: Option<String>,
     /// Labels of the worker.
-    #[arg(long, value_parser = label, value_name = "NAME=VALUE")]
+    #[arg(long, value_parser = parse::assignment, value_name = "NAME=VALUE")]
     label: Vec<(String, String)>,
     /// Time that starting to watch a channel takes.
     #[arg(long, default_value = "100ms", value_parser = duration)]
@@ -225,11 +225,4 @@ fn narrator(output: Output) -> Observer {
 /// A worker goes on when nobody reads what it says.
 fn say(output: &Output, event: String) {
     let _unread = output.element(&Line { event }, |line| line.event.clone());
-}
-
-fn label(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err("must be NAME=VALUE".to_owned()),
-    }
 }

@@ -18,6 +18,13 @@ pub fn address(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
+/// Accepts `NAME=VALUE`. The value may be empty.
+pub fn assignment(text: &str) -> Result<(String, String), String> {
+    let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, value) = parts.ok_or("must be NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
 /// Accepts what [`input::directory`] does: `value_parser = parse::directory()`.
 pub fn directory() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new()

@@ -79,7 +79,7 @@ impl From<proto::EventRecord> for EventRecord {
             at_ms: record.at_ms,
             caused_by: record.caused_by,
             actor: record.actor,
-            request_id: render::hex(&record.request_id),
+            request_id: hex::encode(&record.request_id),
             events: record.events.into_iter().map(Event::from).collect(),
             changes: record.changes.into_iter().map(change).collect(),
             reason: record.reason,

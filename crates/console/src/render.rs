@@ -1,4 +1,4 @@
-//! Small texts that several commands show alike: times, hex, names of enum values.
+//! Small texts that several commands show alike: times, sizes, names of enum values.
 
 use client::proto::{ChannelPhase, MemberState, NodeStatus, Role};
 use comfy_table::Table;
@@ -19,11 +19,6 @@ pub fn with_rest(table: &Table, total: u64) -> String {
         0 => table.to_string(),
         more => format!("{table}\n and {more} more"),
     }
-}
-
-/// Bytes as lower-case hex.
-pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// A number for a table cell; empty for 0.

@@ -30,7 +30,7 @@ use console::{Code, Failure, Global, Output};
 pub use self::keys::EtcdKeys;
 pub use self::source::SourceFlags;
 pub use self::status::Setting;
-pub use self::target::refused;
+pub use self::target::{describe, refused};
 
 /// Subcommands of `etcd`.
 #[derive(Debug, Subcommand)]

@@ -269,7 +269,7 @@ impl Target {
     }
 }
 
-pub(crate) async fn describe(operator: &Operator) -> Result<KeySpace, Failure> {
+pub async fn describe(operator: &Operator) -> Result<KeySpace, Failure> {
     Ok(operator.describe_key_space(Default::default()).await?)
 }
 

@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use backup::files::Files;
 use backup::{Error, Location};
-use milvus_guard::shown;
+use milvus_guard::{counted, shown};
 
 use crate::age::{self, AFTERMATH_MS, Newest, Then};
 use crate::catalogue::{Catalogue, Named};
 use crate::listing::{Listing, Stored};
 use crate::place::{Kind, Place};
-use crate::report::{Damage, Newer, PATHS_MAX, Problem, Report, Segment, Verdict, counted, wide};
+use crate::report::{Damage, Newer, PATHS_MAX, Problem, Report, Segment, Verdict, wide};
 use crate::source::Source;
 
 /// A Milvus whose clock is no further behind the present is running.

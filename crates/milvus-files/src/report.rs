@@ -1,6 +1,7 @@
 //! What a comparison has found, as `-o json` shows it, and its verdict in a sentence.
 
 use bytesize::ByteSize;
+use milvus_guard::counted;
 use serde::Serialize;
 
 use crate::place::{Kind, Place};
@@ -200,8 +201,4 @@ impl Report {
 
 pub(crate) fn wide(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
-}
-
-pub(crate) fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

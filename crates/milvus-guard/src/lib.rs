@@ -53,7 +53,7 @@ pub use checkup::{Checkup, Problem};
 pub use guard::{Backups, Config, Guard, Look, Port, Sight, Storage, fit_reserve, settings_of};
 pub use monitor::Revoking;
 pub use space::Space;
-pub use words::shown;
+pub use words::{counted, shown};
 
 /// Further ones are seen only when they are asked for by name.
 const ROOTS_MAX: usize = 1_000;

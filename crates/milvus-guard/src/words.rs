@@ -37,6 +37,7 @@ pub(crate) fn span(ms: u64) -> String {
     }
 }
 
-pub(crate) fn counted(count: u64, noun: &str) -> String {
+/// The count with its noun, which takes an s in the plural.
+pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -232,4 +232,32 @@ macro_rules! writes {
     };
 }
 
-pub(crate) use {reads, writes};
+/// Pages, each at least as new as the first.
+macro_rules! pages {
+    ($($(#[$doc:meta])*
+        $vis:vis $all:ident by $method:ident($request:ident) -> $item:ident in $field:ident;)+) => {
+        impl $crate::operator::Operator {
+            $($(#[$doc])*
+            $vis async fn $all(
+                &self,
+                mut request: $crate::proto::$request,
+            ) -> Result<Vec<$crate::proto::$item>, $crate::error::Error> {
+                self.complete_read(&mut request.read);
+                let mut all = Vec::new();
+                loop {
+                    let page = self.$method(request.clone()).await?;
+                    all.extend(page.$field);
+                    if page.next_page_token.is_empty() {
+                        return Ok(all);
+                    }
+                    request.page_token = page.next_page_token;
+                    if let (Some(read), Some(header)) = (request.read.as_mut(), page.header) {
+                        read.min_revision = read.min_revision.max(header.revision);
+                    }
+                }
+            })+
+        }
+    };
+}
+
+pub(crate) use {pages, reads, writes};

@@ -2,10 +2,7 @@
 //! Attempts and retries are in call.rs; a worker's own commits go through its session handle.
 //! Called by the command line, the tests and the agent.
 
-use crate::call::{reads, writes};
-use crate::error::Error;
-use crate::operator::Operator;
-use crate::proto;
+use crate::call::{pages, reads, writes};
 use crate::proto::channel_service_client::ChannelServiceClient;
 
 reads! { ChannelServiceClient:
@@ -42,24 +39,7 @@ writes! { ChannelServiceClient:
     complete_cleanup(CompleteCleanupRequest) -> CompleteCleanupResponse;
 }
 
-impl Operator {
+pages! {
     /// All channels that match, page by page; later pages are at least as new as the first.
-    pub async fn all_channels(
-        &self,
-        mut request: proto::ListChannelsRequest,
-    ) -> Result<Vec<proto::Channel>, Error> {
-        self.complete_read(&mut request.read);
-        let mut channels = Vec::new();
-        loop {
-            let page = self.list_channels(request.clone()).await?;
-            channels.extend(page.channels);
-            if page.next_page_token.is_empty() {
-                return Ok(channels);
-            }
-            request.page_token = page.next_page_token;
-            if let (Some(read), Some(header)) = (request.read.as_mut(), page.header) {
-                read.min_revision = read.min_revision.max(header.revision);
-            }
-        }
-    }
+    pub all_channels by list_channels(ListChannelsRequest) -> Channel in channels;
 }

@@ -2,9 +2,7 @@
 //! Retries are in call.rs, puts in served.rs, and the watch of shard leaders in leaders.rs.
 //! Called by the command line, the tests, query nodes and proxies.
 
-use crate::call::{reads, writes};
-use crate::error::Error;
-use crate::operator::Operator;
+use crate::call::{pages, reads, writes};
 use crate::proto;
 use crate::proto::collection_service_client::CollectionServiceClient;
 
@@ -71,42 +69,14 @@ pub fn collection_named(name: impl Into<String>) -> proto::CollectionRef {
     proto::CollectionRef { name: name.into(), ..proto::CollectionRef::default() }
 }
 
-/// Pages, each at least as new as the first.
-macro_rules! pages {
-    ($($(#[$doc:meta])*
-        $all:ident by $method:ident($request:ident) -> $item:ident in $field:ident;)+) => {
-        impl Operator {
-            $($(#[$doc])*
-            pub async fn $all(
-                &self,
-                mut request: proto::$request,
-            ) -> Result<Vec<proto::$item>, Error> {
-                self.complete_read(&mut request.read);
-                let mut all = Vec::new();
-                loop {
-                    let page = self.$method(request.clone()).await?;
-                    all.extend(page.$field);
-                    if page.next_page_token.is_empty() {
-                        return Ok(all);
-                    }
-                    request.page_token = page.next_page_token;
-                    if let (Some(read), Some(header)) = (request.read.as_mut(), page.header) {
-                        read.min_revision = read.min_revision.max(header.revision);
-                    }
-                }
-            })+
-        }
-    };
-}
-
 pages! {
     /// All collections, page by page.
-    all_collections by list_collections(ListCollectionsRequest)
+    pub all_collections by list_collections(ListCollectionsRequest)
         -> CollectionSummary in collections;
     /// All databases, page by page.
-    all_databases by list_databases(ListDatabasesRequest) -> DatabaseSummary in databases;
+    pub all_databases by list_databases(ListDatabasesRequest) -> DatabaseSummary in databases;
     /// All segments that match, page by page.
-    all_segments by list_segments(ListSegmentsRequest) -> Segment in segments;
+    pub all_segments by list_segments(ListSegmentsRequest) -> Segment in segments;
     /// All replicas that match, page by page.
-    all_replicas by list_replicas(ListReplicasRequest) -> Replica in replicas;
+    pub all_replicas by list_replicas(ListReplicasRequest) -> Replica in replicas;
 }

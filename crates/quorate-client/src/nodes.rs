@@ -2,7 +2,7 @@
 //! Attempts and retries are in call.rs.
 //! Called by the command line and the tests.
 
-use crate::call::{reads, writes};
+use crate::call::{pages, reads, writes};
 use crate::error::Error;
 use crate::operator::Operator;
 use crate::proto;
@@ -32,26 +32,15 @@ writes! { NodeServiceClient:
     revoke_node(RevokeNodeRequest) -> RevokeNodeResponse;
 }
 
+pages! { pages_of_nodes by list_nodes(ListNodesRequest) -> Node in nodes; }
+
 impl Operator {
     /// All worker nodes, page by page; later pages are at least as new as the first.
     pub async fn all_nodes(
         &self,
         read: Option<proto::ReadOptions>,
     ) -> Result<Vec<proto::Node>, Error> {
-        let mut request = proto::ListNodesRequest { read, ..Default::default() };
-        self.complete_read(&mut request.read);
-        let mut nodes = Vec::new();
-        loop {
-            let page = self.list_nodes(request.clone()).await?;
-            nodes.extend(page.nodes);
-            if page.next_page_token.is_empty() {
-                return Ok(nodes);
-            }
-            request.page_token = page.next_page_token;
-            if let (Some(read), Some(header)) = (request.read.as_mut(), page.header) {
-                read.min_revision = read.min_revision.max(header.revision);
-            }
-        }
+        self.pages_of_nodes(proto::ListNodesRequest { read, ..Default::default() }).await
     }
 }
 

@@ -2,7 +2,7 @@
 //! Attempts and retries are in call.rs.
 //! Called by the command line and the tests.
 
-use crate::call::{reads, writes};
+use crate::call::{pages, reads, writes};
 use crate::proto::placement_service_client::PlacementServiceClient;
 
 reads! { PlacementServiceClient:
@@ -45,4 +45,9 @@ writes! { PlacementServiceClient:
     transfer_segments(TransferSegmentsRequest) -> TransferSegmentsResponse;
     /// Moves channels by hand.
     transfer_channels(TransferChannelsRequest) -> TransferChannelsResponse;
+}
+
+pages! {
+    /// All pins, page by page.
+    pub all_pins by list_pins(ListPinsRequest) -> Pin in pins;
 }

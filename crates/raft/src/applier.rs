@@ -17,7 +17,6 @@ use crate::error::Fault;
 use crate::log::record::{Position, encode_entry, entry_bytes};
 use crate::log::sled::panic_text;
 use crate::machine::{EntryMeta, Machine, Reply, RestoreError, SnapshotJob};
-use crate::member::hex;
 use crate::member_status::MemberStatus;
 use crate::proposal::{Attestation, Proposal};
 use crate::snapshot::snapshot_file::SnapshotFile;
@@ -237,7 +236,7 @@ impl Applier {
             Ok(Err(fault)) => fault,
             Err(panic) => Fault::Panicked { index, detail: panic_text(panic.as_ref()) },
         };
-        let record = hex(&encode_entry(entry));
+        let record = hex::encode(encode_entry(entry));
         let text = format!("{fault}\nentry {index} of term {term}, as a record:\n{record}\n");
         self.verdicts.diagnose(&format!("diagnosis-{index}.txt"), &text);
         Err(fault.into())
@@ -262,10 +261,10 @@ impl Applier {
         if witness != file.head.witness || digest != file.head.digest {
             return Err(RestoreError::Refused(format!(
                 "the state has digest {} and witness {}, the file says {} and {}",
-                hex(&digest),
-                hex(&witness),
-                hex(&file.head.digest),
-                hex(&file.head.witness)
+                hex::encode(digest),
+                hex::encode(witness),
+                hex::encode(file.head.digest),
+                hex::encode(file.head.witness)
             )));
         }
         self.last = Some(last);

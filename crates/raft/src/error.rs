@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use crate::member::{Member, hex};
+use crate::member::Member;
 use crate::membership::trouble::Trouble;
 
 /// A proposal has no outcome.
@@ -113,7 +113,7 @@ pub enum Fault {
     /// The state differs from that of the others.
     #[error(
         "this member diverged at entry {index}: it has {}, the group has {}{}",
-        hex(.mine), hex(.theirs), file_text(.diagnosis)
+        hex::encode(.mine), hex::encode(.theirs), file_text(.diagnosis)
     )]
     Diverged {
         /// Entry after which the states differ.

@@ -31,10 +31,6 @@ impl Problem {
         Self { code, reason: Vec::from_iter(reason.into().split_whitespace()).join(" ") }
     }
 
-    pub fn failed(reason: impl Into<String>) -> Self {
-        Self::new(Code::Failed, reason)
-    }
-
     pub fn usage(reason: impl Into<String>) -> Self {
         Self::new(Code::Usage, reason)
     }

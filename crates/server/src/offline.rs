@@ -98,10 +98,6 @@ pub struct LogLine {
     pub lines: Vec<String>,
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// The newest readable snapshot file when `path` is a data directory, else the file itself.
 fn snapshot_file(path: &Path) -> Result<PathBuf, Error> {
     if !path.is_dir() {
@@ -153,8 +149,8 @@ fn snapshot_report(
         term: header.term,
         cluster_id: header.cluster_id.clone(),
         members: header.members.iter().map(ToString::to_string).collect(),
-        digest: hex(&header.digest),
-        witness: hex(&header.witness),
+        digest: hex::encode(header.digest),
+        witness: hex::encode(header.witness),
         revision: state.revision().0,
         now_ms: state.time_of_day(state.now()),
         level: state.level(),

@@ -93,8 +93,7 @@ impl BrowseService for Browse {
         request: Request<v1::ListNodeItemsRequest>,
     ) -> Result<Response<v1::GetDistributionResponse>, Status> {
         let asked = request.into_inner();
-        let view = self.0.reads.view(asked.read.as_ref()).await?;
-        let header = Some(self.0.reads.header(&view));
+        let (view, header) = self.0.reads.view_with_header(asked.read.as_ref()).await?;
         let node = distribution::find(&view.state, asked.node.as_ref())?;
         let listed = distribution::of_node(&view.state, node, asked.offset, asked.limit);
         Ok(Response::new(v1::GetDistributionResponse { header, ..listed }))

@@ -14,7 +14,6 @@ pub mod suspects;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use coordinator::view::View;
 use prost::Message;
 use proto::v1;
 use proto::v1::collection_service_server::CollectionService;
@@ -88,12 +87,6 @@ pub fn find(state: &State, meant: Option<&v1::CollectionRef>) -> Result<Collecti
 }
 
 impl Collections {
-    async fn read(&self, options: Option<&v1::ReadOptions>) -> Result<(View, Header), Status> {
-        let view = self.0.reads.view(options).await?;
-        let header = Some(self.0.reads.header(&view));
-        Ok((view, header))
-    }
-
     /// The collection a write is about. Ids are judged by apply; names as a read would find them.
     async fn meant(&self, meant: Option<&v1::CollectionRef>) -> Result<CollectionId, Status> {
         match meant {
@@ -121,8 +114,6 @@ impl Collections {
         self.0.writes.write(write, reason.command(Deed::Query(Box::new(command)))).await.map(Some)
     }
 }
-
-type Header = Option<v1::ReadHeader>;
 
 fn load_request(
     collection: CollectionId,
@@ -249,7 +240,7 @@ impl CollectionService for Collections {
         let request = request.into_inner();
         let rows = page_rows(request.page_size)?;
         let after = after(&request.page_token)?.map(CollectionId);
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let found = summaries::listed(&view.state, &request, after)?;
         let (collections, next_page_token) = page(rows, found, |row| row.collection_id);
         Ok(Response::new(v1::ListCollectionsResponse { header, collections, next_page_token }))
@@ -261,7 +252,7 @@ impl CollectionService for Collections {
     ) -> Result<Response<v1::ListDatabasesResponse>, Status> {
         let request = request.into_inner();
         let rows = page_rows(request.page_size)?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let (databases, next_page_token) = databases::page(&view.state, rows, &request.page_token)?;
         Ok(Response::new(v1::ListDatabasesResponse { header, databases, next_page_token }))
     }
@@ -271,7 +262,7 @@ impl CollectionService for Collections {
         request: Request<v1::DescribeCollectionRequest>,
     ) -> Result<Response<v1::DescribeCollectionResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let id = find(&view.state, request.collection.as_ref())?;
         let mut answer = describe(&view.state, id, view.state.load(id).map(AsRef::as_ref));
         answer.load = Some(loads::progress(&view.state, id, self.0.core.time(&view), true));
@@ -284,7 +275,7 @@ impl CollectionService for Collections {
         request: Request<v1::ListSegmentsRequest>,
     ) -> Result<Response<v1::ListSegmentsResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let id = find(&view.state, request.collection.as_ref())?;
         let (segments, next_page_token) = segments::page(&view.state, id, &request)?;
         Ok(Response::new(v1::ListSegmentsResponse { header, segments, next_page_token }))
@@ -387,7 +378,7 @@ impl CollectionService for Collections {
         request: Request<v1::ListSuspectsRequest>,
     ) -> Result<Response<v1::ListSuspectsResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let id = request.collection.map(|meant| find(&view.state, Some(&meant))).transpose()?;
         let found = suspects::list(&view.state, id, self.0.core.clock.stamp());
         Ok(Response::new(v1::ListSuspectsResponse { header, ..found }))
@@ -398,7 +389,7 @@ impl CollectionService for Collections {
         request: Request<v1::GetLoadProgressRequest>,
     ) -> Result<Response<v1::GetLoadProgressResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let loads = loads::named(&view.state, &request.collection_ids, self.0.core.time(&view))?;
         Ok(Response::new(v1::GetLoadProgressResponse { header, loads }))
     }
@@ -409,7 +400,7 @@ impl CollectionService for Collections {
     ) -> Result<Response<v1::GetPartitionStatesResponse>, Status> {
         let request = request.into_inner();
         catalog::at_most("partition_ids", request.partition_ids.len(), limits::PARTITIONS_MAX)?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let id = CollectionId(request.collection_id);
         let partitions = loads::partitions(&view.state, id, &request.partition_ids)?;
         Ok(Response::new(v1::GetPartitionStatesResponse { header, partitions }))
@@ -420,7 +411,7 @@ impl CollectionService for Collections {
         request: Request<v1::GetShardLeadersRequest>,
     ) -> Result<Response<v1::GetShardLeadersResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let id = find(&view.state, request.collection.as_ref())?;
         match leaders::response(&view.state, id, request.with_unserviceable) {
             Ok(answer) => Ok(Response::new(v1::GetShardLeadersResponse { header, ..answer })),
@@ -470,7 +461,7 @@ impl CollectionService for Collections {
     ) -> Result<Response<v1::GetShardViewResponse>, Status> {
         let request = request.into_inner();
         let channel = convert::channel_name("channel", &request.channel)?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let mut answer = leaders::view(&view.state, ReplicaId(request.replica_id), &channel)?;
         answer.header = header;
         Ok(Response::new(answer))
@@ -483,7 +474,7 @@ impl CollectionService for Collections {
         let request = request.into_inner();
         let rows = page_rows(request.page_size)?;
         let after = after(&request.page_token)?.unwrap_or(0);
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let meant = request.collection.as_ref();
         let id = meant.map(|meant| find(&view.state, Some(meant))).transpose()?;
         let wanted = |replica: &&Arc<state::loads::replica::Replica>| {

@@ -12,7 +12,6 @@ pub mod transfers;
 
 use std::sync::Arc;
 
-use coordinator::view::View;
 use proto::v1;
 use proto::v1::placement_service_server::PlacementService;
 use state::overrides::switch::{self, Checker};
@@ -26,15 +25,6 @@ use crate::{ApiContext, pages, status, why};
 pub struct Placement(pub Arc<ApiContext>);
 
 impl Placement {
-    async fn read(
-        &self,
-        options: Option<&v1::ReadOptions>,
-    ) -> Result<(View, Option<v1::ReadHeader>), Status> {
-        let view = self.0.reads.view(options).await?;
-        let header = Some(self.0.reads.header(&view));
-        Ok((view, header))
-    }
-
     async fn set(
         &self,
         write: Option<v1::WriteOptions>,
@@ -56,7 +46,7 @@ impl PlacementService for Placement {
     ) -> Result<Response<v1::ListCheckersResponse>, Status> {
         let request = request.into_inner();
         self.0.told_by_leader(request.read.as_ref()).await?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let leader = self.0.leading();
         let report = leader.as_ref().and_then(|leader| leader.item_planning.report());
         let mut checkers = checkers::list(&view.state, &request.checker_ids, report.as_deref())?;
@@ -83,7 +73,7 @@ impl PlacementService for Placement {
     ) -> Result<Response<v1::GetBalanceStatusResponse>, Status> {
         let request = request.into_inner();
         self.0.told_by_leader(request.read.as_ref()).await?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let held = pauses::held(&view.state, Checker::Balance);
         let automatic = view.state.policy().auto_balance;
         let active = held.is_none() && automatic;
@@ -123,7 +113,7 @@ impl PlacementService for Placement {
         request: Request<v1::GetDistributionRequest>,
     ) -> Result<Response<v1::GetDistributionResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let node = distribution::find(&view.state, request.node.as_ref())?;
         let mut answer = distribution::of_node(&view.state, node, 0, 0);
         answer.header = header;
@@ -135,7 +125,7 @@ impl PlacementService for Placement {
         request: Request<v1::CheckDistributionRequest>,
     ) -> Result<Response<v1::CheckDistributionResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         distribution::check(&view.state, request.source_node_id, request.target_node_id)?;
         Ok(Response::new(v1::CheckDistributionResponse { header }))
     }
@@ -183,7 +173,7 @@ impl PlacementService for Placement {
         request: Request<v1::ListPinsRequest>,
     ) -> Result<Response<v1::ListPinsResponse>, Status> {
         let request = request.into_inner();
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let (pins, next_page_token) = pins::list(&view.state, &request, self.0.core.time(&view))?;
         Ok(Response::new(v1::ListPinsResponse { header, pins, next_page_token }))
     }
@@ -215,7 +205,7 @@ impl PlacementService for Placement {
     ) -> Result<Response<v1::ListTasksResponse>, Status> {
         let request = request.into_inner();
         let limit = distribution::tasks_limit(request.limit)?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let (tasks, total) =
             distribution::tasks(&view.state, self.0.core.time(&view), limit, |_| true);
         let (tasks, _) = pages::page(limit, tasks.into_iter());
@@ -229,7 +219,7 @@ impl PlacementService for Placement {
     ) -> Result<Response<v1::GetMetricsResponse>, Status> {
         let request = request.into_inner();
         let report = reports::named(&request.metric_type)?;
-        let (view, header) = self.read(request.read.as_ref()).await?;
+        let (view, header) = self.0.reads.view_with_header(request.read.as_ref()).await?;
         let response = reports::write(&self.0, &view, report, request.collection_id)?;
         Ok(Response::new(v1::GetMetricsResponse { header, response }))
     }

@@ -175,10 +175,7 @@ fn followed(api: &ApiContext, plan: PlanId) -> Option<Status> {
 }
 
 fn plan_id(text: &str) -> Option<PlanId> {
-    if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        return None;
-    }
-    Some(PlanId(u128::from_str_radix(text, 16).ok()?.to_be_bytes()))
+    hex::FromHex::from_hex(text).ok().map(PlanId)
 }
 
 fn wanted(state: &State, request: &v1::PlanBalanceRequest) -> Result<Wanted, Status> {

@@ -69,10 +69,6 @@ impl Consent {
     }
 }
 
-async fn describe(operator: &Operator) -> Result<DescribeKeySpaceResponse, Failure> {
-    Ok(operator.describe_key_space(Default::default()).await?)
-}
-
 async fn allow_new(
     root: Option<String>,
     another: bool,
@@ -80,7 +76,7 @@ async fn allow_new(
     operator: &Operator,
     output: &Output,
 ) -> Result<(), Failure> {
-    let before = describe(operator).await?;
+    let before = migrate::describe(operator).await?;
     let root_path = root.clone().map(Into::into);
     let asked = AllowNewMilvusRequest { write: None, another, root_path, accept_loss };
     operator.allow_new_milvus(asked).await.map_err(refused)?;
@@ -119,7 +115,7 @@ fn is_under(root: &str, path: &str) -> bool {
 /// Those of the earlier losses that are no longer recorded.
 async fn accepted(mut losses: Vec<String>, operator: &Operator) -> Result<Vec<String>, Failure> {
     if !losses.is_empty() {
-        let left = describe(operator).await?.losses;
+        let left = migrate::describe(operator).await?.losses;
         losses.retain(|loss| !left.contains(loss));
     }
     Ok(losses)
@@ -180,7 +176,7 @@ async fn allow_cleanup(
     operator: &Operator,
     output: &Output,
 ) -> Result<(), Failure> {
-    let described = describe(operator).await?;
+    let described = migrate::describe(operator).await?;
     let mut paused = described.paused_cleanups.clone();
     let path_of =
         |key: &[u8]| shown(key).rsplit_once("config/").map_or(String::new(), |it| it.0.into());
@@ -227,7 +223,7 @@ async fn accept_loss(
     output: &Output,
 ) -> Result<(), Failure> {
     let prefix = root.map_or(String::new(), |it| format!("{}/", it.trim_end_matches('/'))).into();
-    let before = describe(operator).await?.losses;
+    let before = migrate::describe(operator).await?.losses;
     let answer = operator.accept_loss(AcceptLossRequest { write: None, prefix }).await;
     let is_accepted = answer.map_err(refused)?.receipt.is_some_and(|it| !it.events.is_empty());
     let text = if is_accepted {

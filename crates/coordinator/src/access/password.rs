@@ -171,7 +171,7 @@ impl Stored {
         };
         let sent = sent.as_bytes().get(..BCRYPT_BYTES_MAX).unwrap_or(sent.as_bytes());
         // In hex, since PBKDF2 ignores zero bytes at the end.
-        let made = || stretch(name, &hex(sent), salt, ROUNDS);
+        let made = || stretch(name, &hex::encode(sent), salt, ROUNDS);
         match token {
             Some(token) => Some(made()).filter(|made| token.matches(&TokenHash::of(made))),
             None => bcrypt::verify(sent, str::from_utf8(&self.hash.0).ok()?).ok()?.then(made),
@@ -198,9 +198,5 @@ fn token(name: &UserName, credential: Credential, password: &str) -> Option<Stri
 pub(super) fn stretch(name: &UserName, password: &str, salt: [u8; 16], rounds: u32) -> String {
     let (rounds, mut secret) = (NonZeroU32::new(rounds).unwrap_or(NonZeroU32::MIN), [0; 32]);
     derive(PBKDF2_HMAC_SHA256, rounds, &salt, password.as_bytes(), &mut secret);
-    format!("{}.{}", utf8_percent_encode(name.as_str(), ESCAPED), hex(&secret))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    format!("{}.{}", utf8_percent_encode(name.as_str(), ESCAPED), hex::encode(secret))
 }

@@ -52,17 +52,8 @@ pub(super) async fn invariants_ok(group: &Group) -> bool {
 
 /// All channels, as a linearizable read sees them.
 pub(super) async fn channels(group: &Group, node_id: u64) -> Result<Vec<Channel>, Failure> {
-    let mut channels = Vec::new();
-    let mut request =
-        ListChannelsRequest { page_size: 1000, node_id, ..ListChannelsRequest::default() };
-    loop {
-        let answer = group.operator.list_channels(request.clone()).await?;
-        channels.extend(answer.channels);
-        request.page_token = answer.next_page_token;
-        if request.page_token.is_empty() {
-            return Ok(channels);
-        }
-    }
+    let request = ListChannelsRequest { page_size: 1000, node_id, ..Default::default() };
+    Ok(group.operator.all_channels(request).await?)
 }
 
 /// The name of a channel.

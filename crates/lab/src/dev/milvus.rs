@@ -64,11 +64,7 @@ async fn serve(
         root_path: Some(root_path.to_owned().into()),
         ..Default::default()
     };
-    match group.operator.allow_new_milvus(asked).await {
-        // A kept group of an older level has its Milvus, or says how to allow one.
-        Err(error) if error.reason() != Some("LEVEL_TOO_LOW") => return Err(error.into()),
-        Ok(_) | Err(_) => {}
-    }
+    group.operator.allow_new_milvus(asked).await?;
     group.reserve(CONFIG)?;
     let path = directory.join(CONFIG);
     let text = configuration(group, root_path);

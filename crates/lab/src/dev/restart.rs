@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use client::proto::{GetWitnessResponse, TakeSnapshotRequest, Witness};
-use console::{Failure, render};
+use console::Failure;
 use tokio::time::Instant;
 
 use super::drill::Stage;
@@ -125,8 +125,8 @@ fn compare(
     let equal = before.digest == after.digest && before.witness == after.witness;
     let all_equal = stage.report.digests_equal.unwrap_or(true) && equal;
     stage.report.digests_equal = Some(all_equal);
-    stage.report.digest_before = Some(render::hex(&before.digest));
-    stage.report.digest_after = Some(render::hex(&after.digest));
+    stage.report.digest_before = Some(hex::encode(&before.digest));
+    stage.report.digest_after = Some(hex::encode(&after.digest));
     if !equal {
         stage.problem(format!("the digest of member {member} differs after its restart"));
     }

@@ -12,7 +12,6 @@ use futures::future::join_all;
 use crate::applier::Suspicion;
 use crate::divergence::verdict::{Verdict, Verdicts};
 use crate::error::Fault;
-use crate::member::hex;
 use crate::member_status::{MemberStatus, Seat};
 use crate::transport::peers::Peers;
 
@@ -143,15 +142,15 @@ impl DivergenceCheck {
              here {}, there {}, attested by member {} in entry {} of term {}\n\
              the last entries here: index witness digest\n",
             self.peers.me(),
-            hex(&suspicion.mine),
-            hex(&suspicion.theirs),
+            hex::encode(suspicion.mine),
+            hex::encode(suspicion.theirs),
             suspicion.attester,
             suspicion.entry.index,
             suspicion.entry.term,
         );
         for seen in self.status.ring().last(SHOWN) {
-            let digest = hex(&seen.digest);
-            let _ = writeln!(text, "{} {} {digest}", seen.index, hex(&seen.witness));
+            let digest = hex::encode(seen.digest);
+            let _ = writeln!(text, "{} {} {digest}", seen.index, hex::encode(seen.witness));
         }
         let diagnosis = self.verdicts.diagnose(&format!("diagnosis-{index}.txt"), &text);
         let (mine, theirs) = (suspicion.mine, suspicion.theirs);

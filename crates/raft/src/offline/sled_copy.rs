@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 use crate::error::OfflineError;
 use crate::log::backend::LogError;
 use crate::log::sled::SledLog;
-use crate::member::hex;
 
 /// A folder that only its owner may read, and that is removed when this is dropped.
 struct Scratch(PathBuf);
@@ -35,7 +34,7 @@ impl Scratch {
     fn within(parent: &Path) -> io::Result<Self> {
         let mut random = [0_u8; 8];
         getrandom::fill(&mut random).map_err(io::Error::other)?;
-        let path = parent.join(format!("quorate-inspect-{}", hex(&random)));
+        let path = parent.join(format!("quorate-inspect-{}", hex::encode(random)));
         DirBuilder::new().mode(0o700).create(&path)?;
         Ok(Self(path))
     }

@@ -111,7 +111,7 @@ impl Backup {
 
     /// Two restores of the same files get the same id, and so the later group fences the earlier.
     pub(crate) fn of_etcd(state: State, written_ms: u64) -> Self {
-        let cluster_id = String::from_iter(state.witness().0.map(|byte| format!("{byte:02x}")));
+        let cluster_id = hex::encode(state.witness().0);
         Self { written_ms: Some(written_ms), ..Self::new(cluster_id, state) }
     }
 

@@ -171,7 +171,7 @@ fn explained(path: &Path, error: Error) -> Problem {
 }
 
 fn uncopied(given: &Path, error: &io::Error) -> Problem {
-    Problem::failed(format!("{}: cannot be copied: {error}", given.display()))
+    Problem::new(Code::Failed, format!("{}: cannot be copied: {error}", given.display()))
 }
 
 fn path_of(copy: &File) -> String {

@@ -90,15 +90,10 @@ impl Memory {
     #[must_use]
     pub fn limits(self, state: &State) -> bool {
         let quota = state.number(Setting::EtcdQuotaBytes);
-        let wanted = if state.level() < level::WHOLE_STATE {
-            quota
-        } else {
-            // Not only keys grow, and a key can weigh a multiple of what the quota counts.
-            quota.max(state.weight()).max(DEFAULT_QUOTA_BYTES).saturating_mul(3)
-        };
+        // Not only keys grow, and a key can weigh a multiple of what the quota counts.
+        let wanted = quota.max(state.weight()).max(DEFAULT_QUOTA_BYTES).saturating_mul(3);
         self.room(state.level()) < wanted
             || self.history_bytes_max() < state.number(Setting::EtcdHistoryMaxBytes)
-            || self.explains(quota) && state.level() < level::WHOLE_STATE
     }
 
     /// Whether a quota is what level 9 derived from this memory, at a bootstrap or in its advice.
