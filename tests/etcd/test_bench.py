@@ -32,7 +32,7 @@ def test_the_benchmark_measures_both_stores(
     program, folder = str(quorate_binary()), work / "bench"
     flags = f"bench --spawn -o json {SMALL}".split()
     flags += [] if options.all else ["--rows", ",".join(ROWS)]
-    said = tool(program, *flags, "--program", program, "--work-dir", folder, "--against-etcd", ETCD)
+    said = tool(program, *flags, "--program", program, "--data-dir", folder, "--against-etcd", ETCD)
     report = json.loads(said)
     require(not folder.exists(), "its directory stays behind")
     require(report["etcd_version"] == VERSION, "it names another etcd")
@@ -64,7 +64,7 @@ def test_the_benchmark_measures_both_stores(
 
 def check_steady(program: str, folder: Path) -> None:
     flags = f"bench --spawn -o json {SMALL} --rows steady --long-rounds 2".split()
-    report = json.loads(tool(program, *flags, "--work-dir", folder, "--against-etcd", ETCD))
+    report = json.loads(tool(program, *flags, "--data-dir", folder, "--against-etcd", ETCD))
     require(not folder.exists(), "its directory stays behind")
     require(len(report["steady"]) == 2, f"the rounds are {report['steady']}")
     for store, it in (side for pair in report["steady"] for side in pair.items()):
@@ -90,7 +90,7 @@ def check_bare_writes(rows: dict[str, Any], floor: dict[str, float]) -> None:
 def fails_without_a_bare_member(program: str, folder: Path) -> None:
     """The other two are still a majority, and would be faster than three."""
     command = [program, "bench", "--spawn", "--rows", "puts-1", "--round-duration", "1s"]
-    command += ["--work-dir", str(folder), "--against-etcd", str(ETCD)]
+    command += ["--data-dir", str(folder), "--against-etcd", str(ETCD)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as bench:
         wait_for_etcd(bench, folder)
         pids = Path(f"/proc/{bench.pid}/task/{bench.pid}/children").read_text().split()
@@ -124,7 +124,7 @@ def fails_with_a_hung_member(program: str, folder: Path) -> None:
     note = 'case "$*" in *"--member 3 "*) echo $$ >"$0.pid"; esac'
     script.write_text(f'#!/bin/sh\n{note}\nexec "$LAB_QUORATE" "$@"\n')
     script.chmod(0o755)
-    command = [program, *flags.split(), "--work-dir", str(folder), "--program", str(script)]
+    command = [program, *flags.split(), "--data-dir", str(folder), "--program", str(script)]
     command += ["--against-etcd", str(ETCD)]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as bench:
         wait_for_etcd(bench, folder)

@@ -122,7 +122,7 @@ def test_all_published_figures_are_measured(
     def measure(flags: str) -> Report:
         note(f"{time.strftime('%X')} quorate bench {flags}")
         words = f"bench --spawn -o json {flags} {'' if options.publish else SMALL}".split()
-        place = ("--work-dir", work / "bench", "--against-etcd", ETCD)
+        place = ("--data-dir", work / "bench", "--against-etcd", ETCD)
         return dict(json.loads(tool(quorate_binary(), *words, *place, seconds=3600)))
 
     for name in ("bench/README.md", "README.md"):
