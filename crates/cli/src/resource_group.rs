@@ -100,8 +100,7 @@ fn label(text: &str) -> Result<(String, String), String> {
     if text.is_empty() {
         return Ok((String::new(), String::new()));
     }
-    let (key, value) = text.split_once('=').ok_or("KEY=VALUE is expected")?;
-    Ok((key.to_owned(), value.to_owned()))
+    console::parse::assignment(text)
 }
 
 impl Config {

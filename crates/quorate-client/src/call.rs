@@ -1,6 +1,6 @@
 //! One call with its attempts, several at a time where one coordinator is silent.
 //! Whom to ask, and when to give up, is decided in search.rs.
-//! Called by the service files through the `reads!` and `writes!` macros below.
+//! Called by the service files through the macros below.
 
 use std::any::Any;
 use std::future::Future;
@@ -235,7 +235,8 @@ macro_rules! writes {
 /// Pages, each at least as new as the first.
 macro_rules! pages {
     ($($(#[$doc:meta])*
-        $vis:vis $all:ident by $method:ident($request:ident) -> $item:ident in $field:ident;)+) => {
+        $vis:vis async fn $all:ident
+        by $method:ident($request:ident) -> $item:ident in $field:ident;)+) => {
         impl $crate::operator::Operator {
             $($(#[$doc])*
             $vis async fn $all(
