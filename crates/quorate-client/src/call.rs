@@ -236,7 +236,7 @@ macro_rules! writes {
 macro_rules! pages {
     ($($(#[$doc:meta])*
         $vis:vis async fn $all:ident
-        by $method:ident($request:ident) -> $item:ident in $field:ident;)+) => {
+        = $method:ident($request:ident) -> $item:ident in $field:ident;)+) => {
         impl $crate::operator::Operator {
             $($(#[$doc])*
             $vis async fn $all(

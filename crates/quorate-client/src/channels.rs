@@ -41,5 +41,5 @@ writes! { ChannelServiceClient:
 
 pages! {
     /// All channels that match, page by page; later pages are at least as new as the first.
-    pub async fn all_channels by list_channels(ListChannelsRequest) -> Channel in channels;
+    pub async fn all_channels = list_channels(ListChannelsRequest) -> Channel in channels;
 }

@@ -71,13 +71,13 @@ pub fn collection_named(name: impl Into<String>) -> proto::CollectionRef {
 
 pages! {
     /// All collections, page by page.
-    pub async fn all_collections by list_collections(ListCollectionsRequest)
+    pub async fn all_collections = list_collections(ListCollectionsRequest)
         -> CollectionSummary in collections;
     /// All databases, page by page.
-    pub async fn all_databases by list_databases(ListDatabasesRequest)
+    pub async fn all_databases = list_databases(ListDatabasesRequest)
         -> DatabaseSummary in databases;
     /// All segments that match, page by page.
-    pub async fn all_segments by list_segments(ListSegmentsRequest) -> Segment in segments;
+    pub async fn all_segments = list_segments(ListSegmentsRequest) -> Segment in segments;
     /// All replicas that match, page by page.
-    pub async fn all_replicas by list_replicas(ListReplicasRequest) -> Replica in replicas;
+    pub async fn all_replicas = list_replicas(ListReplicasRequest) -> Replica in replicas;
 }

@@ -32,7 +32,7 @@ writes! { NodeServiceClient:
     revoke_node(RevokeNodeRequest) -> RevokeNodeResponse;
 }
 
-pages! { async fn pages_of_nodes by list_nodes(ListNodesRequest) -> Node in nodes; }
+pages! { async fn pages_of_nodes = list_nodes(ListNodesRequest) -> Node in nodes; }
 
 impl Operator {
     /// All worker nodes, page by page; later pages are at least as new as the first.

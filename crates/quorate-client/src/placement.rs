@@ -49,5 +49,5 @@ writes! { PlacementServiceClient:
 
 pages! {
     /// All pins, page by page.
-    pub async fn all_pins by list_pins(ListPinsRequest) -> Pin in pins;
+    pub async fn all_pins = list_pins(ListPinsRequest) -> Pin in pins;
 }
